@@ -149,7 +149,7 @@ def commits_last(client, conn, statement):
         if conn:
             t.enlist("bank_a", conn)
         t._core.admit("bank_a", statement, is_postgresql=True)
-        return "bank_a" in t._core.order._locking
+        return "bank_a" in t._core.gate.order.locking
 
 
 @pytest.mark.parametrize("has_sentry", [True, False])

@@ -159,6 +159,8 @@ class BaseTransaction:
     def commit_last(self, resource: str) -> None:
         """Commit this enlisted or used resource after the other databases, so its row locks protect them too.
 
+        Assent finds most locks by itself. The first call of this method switches that off for the transaction.
+
         >>> with client.transaction() as t:
         ...     t.enlist("bank_a", conn_a)
         ...     t.commit_last("bank_a")

@@ -21,7 +21,6 @@ from .._native.tracing import Span, start_span
 from .._rules.causes import Cause, describe, read_cause
 from .._rules.gate import ENDING, Gate
 from .._rules.locks import User
-from .._rules.order import CommitOrder
 from .._rules.runs import Run, note_begin, note_exception, notice_commits, sending_own_sql
 from .._rules.savepoints import Wrote
 from ..errors import (CommittedWithError, Deadlock, Error, Hazard, Heuristic, InDoubt, LockLost, RolledBack,
@@ -57,7 +56,7 @@ class Core(abc.ABC):
     # Use slots, because CPython gives an object with over 30 attributes a large and slow dictionary.
     __slots__ = (
         "runtime", "wait", "backend", "find_caller", "is_open", "is_committed", "is_completed", "verdict",
-        "refusal", "gate", "outbox", "order", "scope", "sentries", "suspects", "clean_ups", "expiry", "_name",
+        "refusal", "gate", "outbox", "scope", "sentries", "suspects", "clean_ups", "expiry", "_name",
         "_pid", "_id", "_is_busy", "_is_ended", "_deadlock", "_span", "calls_mutex", "losses", "has_loose_work",
         "_hook_calls", "silent_service", "context", "callers", "parent", "service_run", "is_prepared",
         "pool_sizes", "keeper", "_vote", "_grounds", "is_refused", "_may_abstain", "_abstains", "_parent_call",
@@ -79,7 +78,6 @@ class Core(abc.ABC):
         self.refusal: str | None = None  # why the program may not call commit() or rollback()
         self.gate = Gate()
         self.outbox = Outbox(self.gate.savepoints)
-        self.order = CommitOrder()
         self.scope = Scope()
         self.sentries: list[Sentry] = []
         self.suspects = Suspects()
@@ -286,7 +284,8 @@ class Core(abc.ABC):
                 self._start_span()
                 await self._gather_evidence()
             if commit and self.gate.check_commit():
-                for resource in self.order.choose_last():
+                self.gate.order.has_unseen_writer |= self.is_joined  # its caller
+                for resource in self.gate.order.choose_last():
                     self._commit_last(resource.encode())
                 await self._empty_outbox()
             if refusal := await self._stop_statements():
@@ -686,17 +685,16 @@ class Core(abc.ABC):
         if resource in self.outbox.resources:  # Do nothing, because Redis commits last anyway.
             return
         # Leave a framework's resource until the commit, because it may have no branch yet.
-        if resource not in self.order.resources:
+        if resource not in self.gate.order.resources:
             self._commit_last(name)
-        self.order.marked.add(resource)
+        self.gate.order.marked.add(resource)
 
     def admit(self, resource: str, sql: object, is_postgresql: bool = False) -> None:
         """Check a framework's statement before it is sent, because sentries miss old and cached cursors."""
         if self.gate.is_ending or not self.is_open:
             return
         if sentry := self._find_sentry(resource):
-            sentry.admit(text := read_sql(sql, sentry.connection))
-            self.order.note_statement(resource, text, sentry.is_postgresql, sentry.find_escapes(text))
+            sentry.admit(sql)
         else:
             self._admit_without_sentry(resource, sql, is_postgresql)
 
@@ -706,11 +704,10 @@ class Core(abc.ABC):
             text = read_sql(sql, None)
         except Exception:  # psycopg needs the connection to quote a name or a value.
             text = ""
-            self.order.note_unseen(resource)
+            self.gate.order.note_unseen(resource)
         self.gate.check_statement(resource, text, is_postgresql, has_escapes=False)
-        self.order.note_statement(resource, text, is_postgresql, has_escapes=False)
         if "\\" in text:  # Try the other backslash mode too, because the connection's is unknown.
-            self.order.note_statement(resource, text, is_postgresql, has_escapes=True)
+            self.gate.order.note_statement(resource, text, is_postgresql, has_escapes=True)
 
     def _find_sentry(self, resource: str) -> Sentry | None:
         for sentry in self.sentries:
@@ -756,7 +753,7 @@ class Core(abc.ABC):
             notice_commits()
             with sending_own_sql():
                 await self._alone(self._enlist, resource, connection, is_managed, is_begun)
-            self.order.used.add(resource)
+            self.gate.order.used.add(resource)
             if not is_managed:
                 self.gate.savepoints.note_bypass()
             if sentry:
@@ -778,7 +775,6 @@ class Core(abc.ABC):
                 self.gate.savepoints.note_bypass()
             results = await self._alone(self._execute, {n: made[n] for n in made if n not in queued},
                                         bool(last), self.gate.savepoints.is_any_open())
-        self.order.used.update(results)
         for name, (_, wrote) in results.items():
             self.gate.note_remote(name, statements[name][0], wrote)
         for command in queued.values():

@@ -7,6 +7,7 @@ from typing import Any
 from ..errors import RolledBack
 from .causes import Cause
 from .locks import KeptLocks
+from .order import CommitOrder
 from .savepoints import Savepoints, Wrote
 from .sql import (Effect, Hidden, ends_transaction, find_effect, find_hidden, is_clean_up, is_ordinary,
                   is_undone_by_rollback, may_clean_up, only_begins)
@@ -43,6 +44,7 @@ class Gate:
 
     def __init__(self) -> None:
         self.savepoints = Savepoints()
+        self.order = CommitOrder()
         self.locks: KeptLocks[Any] = KeptLocks()
         self.unbranched: set[str] = set()  # resources whose server would execute a whole COMMIT or ROLLBACK
         self.dirty: set[str] = set()  # resources whose sessions the program could not clean up
@@ -101,6 +103,7 @@ class Gate:
     def check_statement(self, resource: str, sql: str, is_postgresql: bool,
                         has_escapes: bool | None = None) -> None:
         """Raise `RolledBack` if it must not be sent. The sentry refuses MariaDB's BEGIN."""
+        self.order.note_statement(resource, sql, is_postgresql, has_escapes)
         if (self.is_unwritten and resource != self.set_up
                 and Effect.WRITES in find_effect(sql or None, is_postgresql)):
             self.is_unwritten = False
@@ -161,8 +164,10 @@ class Gate:
 
     def note_remote(self, resource: str, sql: str, wrote: Wrote) -> None:
         self.is_unwritten = False
+        self.order.note_remote(resource, sql)
         self.savepoints.note_remote(resource, sql, wrote)
 
     def note_call(self) -> None:
         """Note that a service has got a context, from a call or an export."""
+        self.order.has_unseen_writer = True
         self.savepoints.note_branch_work()

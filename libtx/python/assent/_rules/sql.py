@@ -26,6 +26,11 @@ _LOCK_WORD = re.compile(r'LOCK(?<![BC_]LOCK)[\s"/\\-]')  # far quicker to search
 _CLOSED = re.compile(
     r"""(?:[^'"`$#/-]*+(?:"[^"\\]*+"|'[^'\\]*+'|`\w*+`|\$[0-9]|-(?!-)|/(?!\*)))*[^'"`$#/-]*+""")
 _QUOTATION = re.compile(r"""[eE]?'|["`]|\$.""")
+_FIRST_WORD = re.compile(r"(?:[\s(]|/\*.*?\*/|(?:--|#)[^\n]*+)*+(\w*)", re.S)
+_LATER_CHANGE = re.compile(r"(?:[();\n]|\*/)[ \t]*+(?:insert|update|delete|merge|replace)\s", re.I)
+_CALLED = re.compile(r"""(?<!\w)(\w++|["`])\s*+\(""")
+_FROM = re.compile(r"\bfrom\b", re.I)
+_CATALOG = re.compile(r"\b(?:from|join)\s++(?:pg_|information_schema\.)", re.I)
 _NAME = re.compile(rf'{_LETTER}|["`]')
 
 _COMPOUNDS = {"BEGIN", "DECLARE", "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR"}  # MariaDB's first words
@@ -38,7 +43,8 @@ _TAKING_VALUES = _SESSION_CALLS | {
     "HSTORE"}
 _UNLOCKS = {word for word in _SESSION_CALLS if word.startswith(("PG_ADVISORY_UNLOCK", "RELEASE_"))}
 _CHANGES = {"INSERT", "UPDATE", "DELETE", "REPLACE"}
-_BULK_VERBS = _CHANGES | {"SELECT", "WITH", "MERGE"}
+_ROW_CHANGES = _CHANGES | {"MERGE"}
+_BULK_VERBS = _ROW_CHANGES | {"SELECT", "WITH"}
 _BULK_MIN_WORDS = 100
 _SEPARATORS = ",", "WHEN", "OR"  # of the items in a bulk statement
 _CONTROLS = {"COMMIT", "END", "ROLLBACK", "ABORT", "XA", "SAVEPOINT", "RELEASE"}
@@ -269,6 +275,33 @@ def only_reads(text: str) -> bool:
     return all(len(statements) == 1 and _is_read(statements[0]) for statements in readings)
 
 
+def _read_verb(text: str) -> str:
+    return found[1].upper() if (found := _FIRST_WORD.match(text)) else ""
+
+
+def _may_call_function(text: str) -> bool:
+    return any(found[1].upper() not in _SESSION_CALLS for found in _CALLED.finditer(text))
+
+
+def may_change_rows(text: str) -> bool:
+    """True for INSERT, UPDATE, DELETE, MERGE and REPLACE. It is quick, and may take a string for SQL."""
+    verb = _read_verb(text)
+    return verb in _ROW_CHANGES or ((verb == "WITH" or ";" in text) and bool(_LATER_CHANGE.search(text)))
+
+
+def may_write(text: str) -> bool:
+    """False for a text without a change of rows that only reads, locks or sets. It is as quick and rough."""
+    if (verb := _read_verb(text)) in ("SELECT", "WITH", "SET"):
+        return _may_call_function(text)
+    return verb not in ("SHOW", "LOCK", "BEGIN") and verb.lower() not in PASSIVE_VERBS
+
+
+def reads_rows(text: str) -> bool:
+    """True for a query, unless it only checks the connection or reads settings or the catalog."""
+    return (_read_verb(text) in ("SELECT", "WITH") and not _CATALOG.search(text)
+            and (bool(_FROM.search(text)) or _may_call_function(text)))
+
+
 def _defines_code(words: list[str]) -> bool:
     return words[0] == "DO" or (words[0] == "CREATE" and not {"FUNCTION", "PROCEDURE"}.isdisjoint(words))
 
@@ -367,7 +400,7 @@ def _is_plain(words: list[str], is_postgresql: bool) -> bool:
     """True if it certainly leaves the session alone: it works on rows, or controls the transaction."""
     if (":", "=") in zip(words, words[1:]):
         return False
-    is_write = words[0] in (*_CHANGES, "MERGE") or (words[0] == "WITH" and not _CHANGES.isdisjoint(words))
+    is_write = words[0] in _ROW_CHANGES or (words[0] == "WITH" and not _CHANGES.isdisjoint(words))
     if is_postgresql and words[0] == "SET":
         return words[1:2] in (["LOCAL"], ["CONSTRAINTS"], ["TRANSACTION"])
     is_control = words[0] in _CONTROLS or _begins(words) or words[:2] == ["PREPARE", "TRANSACTION"]

@@ -113,7 +113,7 @@ class _Work:
         for alias in new:
             _check_alias(alias, self.transaction._core.is_real)
         for alias in new:
-            self.transaction._core.order.resources.append(find_resource(alias))
+            self.transaction._core.gate.order.resources.append(find_resource(alias))
             database = self.databases[alias] = Database(alias, self.transaction, self.journal, enter)
             if database.is_adopted:
                 self.outermost.add(alias)
@@ -298,7 +298,7 @@ class _Work:
         core = self.transaction._core
         has_committed = bool(core.gate.savepoints.bypasses)
         failure = None
-        last = core.order.choose_last()
+        last = core.gate.order.list_last()
         for alias, database in sorted(self.databases.items(), key=lambda each: each[1].resource in last):
             try:
                 database.close(keep=failure is None)
@@ -369,7 +369,7 @@ class atomic:
         if work is None:
             work = begin_work(aliases, self._name)
             if self._is_first_innermost:
-                work.transaction._core.order.resources.reverse()
+                work.transaction._core.gate.order.resources.reverse()
         if work.outermost:
             work.enter_inner(aliases)
         else:
@@ -398,7 +398,7 @@ def open_joined(transaction: Transaction) -> Callable[[BaseException | None], No
     except BaseException as failure:
         work.leave(failure)
         raise
-    core.order.resources.reverse()  # as with ATOMIC_REQUESTS
+    core.gate.order.resources.reverse()  # as with ATOMIC_REQUESTS
     work.outermost.add(None)
     _current.work = work
     return functools.partial(work.leave_outermost, None)
@@ -409,7 +409,7 @@ def commit_last(alias: str) -> None:
     if (work := find_work()) is None or (database := work.databases.get(connections[alias].alias)) is None:
         raise UsageError(f"{alias}: no atomic() of assent.django is open on this alias. Call commit_last() "
                          "inside such a block")
-    work.transaction._core.order.marked.add(database.resource)
+    work.transaction._core.gate.order.marked.add(database.resource)
 
 
 @async_unsafe("atomic() cannot be used in an async context, where Django runs queries in another thread. Put "

@@ -407,7 +407,7 @@ class Database:
         """
         wrapper, core = self.wrapper, self._owner._core
         self._inner += [None] * n_inner_blocks
-        core.order.note_unseen(self.resource)
+        core.gate.order.note_unseen(self.resource)
         for savepoint in wrapper.savepoint_ids:
             if savepoint:
                 core.admit(self.resource, wrapper.ops.savepoint_create_sql(savepoint), is_postgresql=True)

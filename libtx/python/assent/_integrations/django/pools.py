@@ -47,7 +47,7 @@ def _list_skipped(core: Core, resource: str) -> list[Any]:
     unused = {wrapper.assent_database.resource: wrapper.assent_database
               for wrapper in connections.all(initialized_only=True)
               if hasattr(wrapper, "assent_database") and _find_pool(wrapper) and not _is_connected(wrapper)}
-    order = core.order.resources
+    order = core.gate.order.resources
     return [unused[each] for each in order[:order.index(resource)] if each in unused]
 
 

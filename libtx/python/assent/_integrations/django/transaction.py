@@ -30,8 +30,7 @@ class LazyTransaction(Transaction):
                 except BaseException:
                     mutex, failed = self._mutex, self._core
                     self._renew()  # for the next use
-                    self._mutex, self._core.gate, self._core.order = mutex, failed.gate, failed.order
-                    self._core.outbox = failed.outbox
+                    self._mutex, self._core.gate, self._core.outbox = mutex, failed.gate, failed.outbox
                     raise
                 self._is_waiting = False
         return self._mutex

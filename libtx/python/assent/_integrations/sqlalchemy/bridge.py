@@ -47,7 +47,7 @@ class Bridge:
         self.is_real = transaction._core.is_real
         self.session = session
         self.engines = engines
-        transaction._core.order.resources += engines
+        transaction._core.gate.order.resources += engines
         self.watch = Watch(self, session)
         self.borrower = Borrower(transaction._core, engines)
         self.listeners = contextlib.ExitStack()
@@ -235,7 +235,7 @@ class Bridge:
 
     def commit_others_first(self, connection: Connection) -> None:
         """Commit the others before one that must be last, because the session commits in any order."""
-        last = [self.branches.get(resource) for resource in self.transaction._core.order.choose_last()]
+        last = [self.branches.get(resource) for resource in self.transaction._core.gate.order.list_last()]
         for other in self.connections if connection in last else ():
             if other not in last and other.in_transaction() and not self.watch.is_joined(other):
                 other.connection.commit()

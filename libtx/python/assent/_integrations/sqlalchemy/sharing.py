@@ -58,7 +58,7 @@ class Share(Turns):
         for resource, engine in engines.items():
             if (known := self.engines.get(resource)) is None:
                 self.engines[resource] = engine
-                self.request.core.order.resources.append(resource)
+                self.request.core.gate.order.resources.append(resource)
             elif known.pool is not engine.pool:
                 raise UsageError(f"{resource}: the middleware has another engine under this name. Use that one")
 
