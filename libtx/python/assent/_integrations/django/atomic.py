@@ -34,6 +34,7 @@ _current = Local(thread_critical=True)  # the scope of Django's connections
 class _InnerBlock:
     aliases: Sequence[str]
     position: int  # in the journal
+    djangos: object = None  # Django's own `Atomic`, if the block stands for one
 
 
 @dataclasses.dataclass(eq=False)
@@ -143,23 +144,37 @@ class _Work:
 
     # Inner blocks
 
-    def enter_inner(self, aliases: Sequence[str]) -> None:
+    def enter_inner(self, aliases: Sequence[str], djangos: object = None) -> None:
         self.add(aliases)
         with contextlib.ExitStack() as undo:
             for database in self.databases.values():
                 database.enter_savepoint()
                 undo.callback(database.leave_savepoint, keep=True)
             undo.pop_all()
-        self.inner.append(_InnerBlock(aliases, self.journal.position))
+        self.inner.append(_InnerBlock(aliases, self.journal.position, djangos))
 
     def leave_inner(self, exception: BaseException | None) -> None:
-        block = self.inner.pop()
         keep = exception is None and not self.is_rollback_wanted()
-        kept: list[Database] = []
-        failure: BaseException | None = None
         if keep and (broken := self.find_broken()):
-            keep, failure = False, TransactionManagementError(
-                f"the inner atomic() is rolled back on all aliases: {broken.describe_damage()}")
+            return self._leave_savepoints(False, None, TransactionManagementError(
+                f"the inner atomic() is rolled back on all aliases: {broken.describe_damage()}"))
+        self._leave_savepoints(keep, exception)
+
+    def leave_djangos_inner(self, alias: str, exception: BaseException | None) -> None:
+        """Let the block's own alias decide. Another one's mark for a rollback stays for the outer block."""
+        keep = exception is None and not self.databases[alias].needs_rollback
+        with contextlib.ExitStack() as marks:
+            for name, other in self.databases.items():
+                if name != alias and other.is_rollback_wanted:
+                    marks.callback(other.wrapper.set_rollback, True)
+                elif keep and other.needs_rollback:
+                    marks.callback(setattr, other.wrapper, "needs_rollback", True)
+            self._leave_savepoints(keep, exception)
+
+    def _leave_savepoints(self, keep: bool, exception: BaseException | None,
+                          failure: BaseException | None = None) -> None:
+        block = self.inner.pop()
+        kept: list[Database] = []
         for database in sorted(self.databases.values(), key=lambda each: not each.is_active):
             try:
                 database.leave_savepoint(keep, exception or failure)

@@ -437,6 +437,7 @@ class Database:
     def enter_savepoint(self) -> None:
         wrapper = self.wrapper
         block = transaction.atomic(wrapper.alias, savepoint=self.is_active)
+        block.is_assents = True  # It stays on this alias, unlike the program's blocks.
         block.__enter__()
         self._inner.append(block.__exit__)
         if not self.is_active and not wrapper.needs_rollback:
