@@ -21,6 +21,7 @@ See also `AsyncClient`, `assent.django`, `assent.sqlalchemy`, `assent.httpx`, `a
 
 import sys
 
+from ._core.ambient import outside
 from ._core.async_client import AsyncClient, AsyncLock, AsyncTransaction
 from ._core.backend import Outcome
 from ._core.calls import Call
@@ -36,7 +37,7 @@ from .errors import (Busy, CommittedWithError, Deadlock, Denied, Error, Hazard, 
 __version__ = "0.13.0"
 __all__ = [
     "AsyncClient", "AsyncLock", "AsyncTransaction",
-    "Call", "Client", "Lock", "Outcome", "Parameter", "Rows", "Stats", "Transaction", "retry",
+    "Call", "Client", "Lock", "Outcome", "Parameter", "Rows", "Stats", "Transaction", "outside", "retry",
     "Busy", "CommittedWithError", "Deadlock", "Denied", "Error", "Hazard", "Heuristic", "InDoubt",
     "LibraryError", "Locked", "LockLost", "NotFound", "Refused", "RolledBack", "StatementError", "Timeout",
     "TooBig", "Unreachable", "UsageError",

@@ -222,7 +222,11 @@ class Program:
         for name, *arguments in steps:
             await getattr(self, f"do_{name}")(*arguments)
 
-    async def do_transaction(self, steps, context=None, joined=None):
+    async def do_transaction(self, steps):
+        with assent.outside() if TRANSACTION.get() else contextlib.nullcontext():
+            await self.do_inner(steps)
+
+    async def do_inner(self, steps, context=None, joined=None):
         async with self.databases.transaction(self.client, context) as transaction:
             token = TRANSACTION.set(transaction)
             if joined is not None:
@@ -257,7 +261,8 @@ class Program:
         return await self.databases.execute(TRANSACTION.get(), resource, text, is_query)
 
     async def do_alone(self, resource, text):
-        await self.databases.execute(None, resource, text, False)
+        with assent.outside():
+            await self.databases.execute(None, resource, text, False)
 
     async def do_read(self, resource, text):
         VALUE.set(value := await self.do_sql(resource, text, is_query=True))
@@ -300,7 +305,7 @@ class Program:
     async def do_call(self, resource, steps):
         async def serve(context):
             try:
-                await self.do_transaction(steps, context, joined := [])
+                await self.do_inner(steps, context, joined := [])
             except Exception as failure:
                 if not joined:
                     return getattr(failure, "vote", "")

@@ -154,17 +154,16 @@ def test_rq_needs_no_pipeline(site, r):
         assert_takes_part(r, rq.Queue(connection=r), send)
 
 
-def test_a_pipeline_takes_only_the_jobs_that_name_it(client, r, caplog):
+def test_a_job_beside_an_enlisted_pipeline_needs_outside(client, r):
     queue = rq.Queue(connection=r)
-    with failing(client.transaction()) as t:
+    with pytest.raises(assent.RolledBack, match="outside"), client.transaction() as t:
         t.enlist("reports", r.pipeline())
-        first = queue.enqueue(send_mail, "the payment has failed")
-        second = queue.enqueue(send_mail, depends_on=first)
-        with r.pipeline() as own:
-            third = queue.enqueue(send_mail, pipeline=own)
-            own.execute()
-    assert (queue.job_ids, second.get_status()) == ([first.id, third.id], "deferred")
-    assert caplog.text.count("reports: RQ queues a job at once") == 1
+        with pytest.raises(assent.UsageError, match="reports: .*Enlist its queue"):
+            queue.enqueue(send_mail)
+        with assent.outside():
+            first = queue.enqueue(send_mail, "the payment has failed")
+            second = queue.enqueue(send_mail, depends_on=first)
+    assert (queue.job_ids, second.get_status()) == ([first.id], "deferred")
 
 
 def test_rq_refuses_what_cannot_take_part(client, r):

@@ -1,4 +1,4 @@
-"""An atomic() inside another one commits by itself, and warns of that."""
+"""Neither another atomic() nor another connection commits beside a block."""
 
 import asyncio
 import contextvars
@@ -6,11 +6,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import assent
 import pytest
-from assent._integrations.request import warn_once
 from assent.sqlalchemy import atomic
 from banks import MOVED, UNCHANGED
-from engines import ASYNC, SYNC, Payee, Payer, open_banks, transfer
+from engines import ASYNC, SYNC, Payee, Payer, fail_after, open_banks, transfer
 from joining import FAIL_TO_PREPARE, call
+from scene import CREDIT, READ
 from sqlalchemy import event, text
 
 synchronous = pytest.mark.parametrize("banks", SYNC[:1], indirect=True)
@@ -18,7 +18,6 @@ synchronous = pytest.mark.parametrize("banks", SYNC[:1], indirect=True)
 
 @pytest.fixture(params=[SYNC[0], ASYNC[0]])
 def banks(request, client):
-    warn_once.cache_clear()
     with open_banks(request.param, client) as banks:
         yield banks
 
@@ -57,54 +56,83 @@ def run_two_sessions(banks, first_work):
         deposit(second)
 
 
-def test_two_sessions_commit_apart_and_warn_once(banks, caplog):
-    run_two_sessions(banks, withdraw)
-    with pytest.raises(assent.RolledBack, match="duplicate"):
-        run_two_sessions(banks, withdraw_and_fail_at_commit)
-    assert banks.balances() == [990, 1020]
-    [message] = caplog.messages
-    assert "commits by itself" in message and "binds=" in message
+def test_two_blocks_are_refused(banks):
+    with pytest.raises(assent.UsageError, match=r"assent\.outside\(\)"):
+        run_two_sessions(banks, withdraw)
+    assert banks.balances() == UNCHANGED
 
 
-def test_one_session_with_binds_commits_together(banks, caplog):
+def deposit_through(engine):
+    with engine.begin() as connection:
+        connection.execute(text(READ))
+        connection.execute(text(CREDIT))
+
+
+@pytest.mark.parametrize("is_used", [False, True])
+@pytest.mark.parametrize("options", [{}, {"isolation_level": "AUTOCOMMIT"}])
+def test_a_write_on_another_connection_is_refused(banks, is_used, options):
+    def work(session):
+        withdraw(session)
+        if is_used:
+            session.get(Payee, 1)
+        with pytest.raises(assent.UsageError, match=r"bank_b: .*assent\.outside\(\)"):
+            deposit_through(banks.sync_b.execution_options(**options) if options else banks.sync_b)
+
+    with pytest.raises(assent.RolledBack, match="outside"):
+        banks.run(work)
+    assert banks.balances() == UNCHANGED
+
+
+def test_a_write_outside_commits_alone(banks):
+    def work(session):
+        withdraw(session)
+        with assent.outside():
+            deposit_through(banks.sync_b)
+
+    with pytest.raises(LookupError):
+        banks.run(fail_after(work))
+    assert banks.balances() == [1000, 1010]
+
+
+def test_one_session_with_binds_commits_together(banks):
     with pytest.raises(assent.RolledBack, match="duplicate"):
         banks.run(lambda session: (withdraw_and_fail_at_commit(session), deposit(session)))
     banks.run(transfer)
-    assert (banks.balances(), caplog.messages) == (MOVED, [])
+    assert banks.balances() == MOVED
 
 
 @synchronous
-def test_another_thread_does_not_warn(banks, caplog):
+def test_another_thread_has_its_own_block(banks):
     with atomic(banks.client, banks.session, banks.engines), ThreadPoolExecutor() as pool:
         withdraw(banks.session)
         pool.submit(contextvars.copy_context().run, deposit_alone, banks).result()
-    assert (banks.balances(), caplog.messages) == (MOVED, [])
+    assert banks.balances() == MOVED
 
 
 @pytest.mark.parametrize("banks", ASYNC[:1], indirect=True)
-def test_another_task_does_not_warn(banks, caplog):
+def test_another_task_has_its_own_block(banks):
     async def run(work, *others):
         async with banks.make_session() as session, atomic(banks.client, session, banks.engines):
             await session.run_sync(work)
             await asyncio.gather(*others)
 
     banks.finish(run(withdraw, run(deposit)))
-    assert (banks.balances(), caplog.messages) == (MOVED, [])
+    assert banks.balances() == MOVED
 
 
 @synchronous
-def test_a_listener_after_the_commit_does_not_warn(banks, caplog):
+def test_a_listener_after_the_commit_may_open_a_block(banks):
     event.listen(banks.session, "after_commit", lambda _: deposit_alone(banks), once=True)
     banks.run(withdraw)
-    assert (banks.balances(), caplog.messages) == (MOVED, [])
+    assert banks.balances() == MOVED
 
 
 @synchronous
-def test_in_a_join_two_sessions_commit_together(banks, client, caplog):
+def test_in_a_join_two_sessions_commit_together(banks, client):
     def serve(context):
         with client.join(context) as t:
             run_two_sessions(banks, withdraw)
         return 200, "", t.vote
 
     assert (call(client, serve, commit=False).error, banks.balances()) == (None, UNCHANGED)
-    assert (call(client, serve).error, banks.balances(), caplog.messages) == (None, MOVED, [])
+    assert (call(client, serve).error, banks.balances()) == (None, MOVED)

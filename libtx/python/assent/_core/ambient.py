@@ -4,17 +4,36 @@ A process may have several copies of this package, each with its own state. They
 transactions, so each copy refuses work that would have to take part in another copy's transaction.
 """
 
+import contextlib
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
-from .._rules.runs import RUNS
+from .._rules.runs import RUNS, leaving_blocks
 from ..errors import UsageError
-from .scope import list_surrounding
+from .scope import hiding_scopes, list_surrounding
 from .transaction import Core
 
 # For each copy, a function that says which of "transaction", "joined" and "run" surround the caller. Later
 # versions must keep this name and these words.
 _COPIES: list[Callable[[], set[str]]] = vars(sys).setdefault("assent_copies_v1", [])
+
+
+@contextlib.contextmanager
+def outside() -> Iterator[None]:
+    """Leave the open transactions on purpose. The block's work commits by itself, even if they roll back.
+
+    That includes new transactions, jobs and requests to services. An enlisted connection or pipeline stays in
+    its transaction, so use another one.
+
+    >>> with client.transaction() as t:
+    ...     with assent.outside(), client.transaction() as audit:
+    ...         _ = audit.execute("bank_b", "UPDATE accounts SET balance = 0 WHERE id = 1")
+    ...     t.rollback()
+    >>> audit.is_committed
+    True
+    """
+    with leaving_blocks(), hiding_scopes():
+        yield
 
 
 def find_joined() -> Core | None:

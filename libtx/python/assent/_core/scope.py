@@ -1,7 +1,8 @@
 """The blocks that surround the calling thread or task."""
 
+import contextlib
 import contextvars
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 
@@ -58,6 +59,16 @@ def list_heritage() -> tuple[Scope, ...]:
     """
     return tuple(scope for scope in list_surrounding()
                  if scope.is_closed or not ((owner := scope.find_owner()) and owner.is_committed))
+
+
+@contextlib.contextmanager
+def hiding_scopes() -> Iterator[None]:
+    own, inherited = _SCOPES.set(()), INHERITED.set(())
+    try:
+        yield
+    finally:
+        _SCOPES.reset(own)
+        INHERITED.reset(inherited)
 
 
 def forget_ended() -> None:

@@ -21,7 +21,7 @@ from .._native.tracing import Span, start_span
 from .._rules.causes import Cause, describe, read_cause
 from .._rules.gate import ENDING, Gate
 from .._rules.locks import User
-from .._rules.runs import Run, note_begin, note_exception, notice_commits, sending_own_sql
+from .._rules.runs import Run, find_enclosing, note_begin, note_exception, notice_commits, sending_own_sql
 from .._rules.savepoints import Wrote
 from ..errors import (CommittedWithError, Deadlock, Error, Hazard, Heuristic, InDoubt, LockLost, RolledBack,
                       UsageError)
@@ -221,9 +221,18 @@ class Core(abc.ABC):
             raise
 
     def _note_begin(self) -> None:
+        if not (self.is_open or self.is_joined) and (outer := find_enclosing()) and outer.is_calling():
+            outer.gate.refuse_beside("a transaction inside another one", "Do its work in the outer one")
         note_begin(self)
         if self.find_caller() is None:
             self.find_caller = weakref.ref(self.runtime.current())
+
+    def is_calling(self) -> bool:
+        """True in the thread or task that has opened the block. The tasks that it starts inherit its context."""
+        try:
+            return self.is_open and self.find_caller() is self.runtime.current()
+        except RuntimeError:  # a thread without an event loop
+            return False
 
     def _expire(self, why: str) -> bool:
         """Cut idle connections. Return False if one is busy, so that the timer tries again."""

@@ -1,10 +1,10 @@
 """Hears what happens in a transaction, and decides whether its statements and its commit may go on."""
 
 import contextvars
-from collections.abc import Iterable
-from typing import Any
+from collections.abc import Container, Iterable
+from typing import Any, NoReturn
 
-from ..errors import RolledBack
+from ..errors import RolledBack, UsageError
 from .causes import Cause
 from .locks import KeptLocks
 from .order import CommitOrder
@@ -37,6 +37,7 @@ class Gate:
     is_ending = False  # the commit or rollback has begun
     is_unwritten = False  # Set it at the start. The gate clears it at the first statement that may write.
     set_up: str | None = None  # the resource whose pool's listener is sending; that leaves `is_unwritten` set
+    left_out: Container[str] = ()  # Django's aliases that may write beside the transaction
     objection: str | None = None  # why the commit must roll back, although the backend may know no reason
     cause: Cause | None = None  # of the objection
     _reason: tuple[str, str | None] | None = None  # why it is shut
@@ -60,6 +61,13 @@ class Gate:
     def shut(self, why: str, resource: str | None = None) -> None:
         """Forbid the commit, and refuse all further statements but a clean-up. The first reason stays."""
         self._reason = self._reason or (why, resource)
+
+    def refuse_beside(self, what: str, remedy: str) -> NoReturn:
+        """Refuse work that would commit alone, and forbid the commit, because that work is then missing."""
+        why = (f"{what} would commit without the open transaction. {remedy}. If it must commit alone, put it "
+               "into `with assent.outside():`")
+        self.forbid_commit(f"rolled back: {why}")
+        raise UsageError(why)
 
     def note_failure(self, why: str, cause: Cause) -> None:
         self.failure = self.failure or (why, cause)

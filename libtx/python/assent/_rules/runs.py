@@ -1,4 +1,7 @@
-"""Records what a run of a function has done, and decides whether `retry()` may repeat it."""
+"""Records what a run of a function has done, and decides whether `retry()` may repeat it.
+
+It also knows the open transactions, and refuses work that would commit beside them.
+"""
 
 import contextlib
 import contextvars
@@ -27,6 +30,8 @@ class Block(Protocol):
 
     @property
     def is_undone(self) -> bool: ...
+
+    def is_calling(self) -> bool: ...
 
     def is_loss(self, exception: BaseException) -> bool: ...
 
@@ -98,9 +103,9 @@ class Run:
                 self.uncommitted.pop(reference, None)
 
     def has_lasting_write(self) -> bool:
-        """True if a write on a known connection is committed, or can still be."""
+        """True if an independent transaction or a write on a known connection is committed, or can still be."""
         sources = [*self.committed, *(source for _, source in list(self.uncommitted.values()))]
-        return any(source.is_known() for source in sources)
+        return any(source.is_known() for source in sources) or not all(each.is_undone for each in self.blocks)
 
     def has_write_in_outer_block(self) -> bool:
         """True if a driver's own block around the run would commit the writes of all runs."""
@@ -112,6 +117,9 @@ RUNS: contextvars.ContextVar[tuple[Run, ...]] = contextvars.ContextVar("assent.r
 _IGNORED: contextvars.ContextVar[tuple[Run, ...]] = contextvars.ContextVar("assent.ignored", default=())
 _BLOCKS: contextvars.ContextVar[tuple["weakref.ref[Block]", ...]] = contextvars.ContextVar("assent.blocks",
                                                                                            default=())
+# In outside(), the blocks that it has left.
+_LEFT: contextvars.ContextVar[tuple["weakref.ref[Block]", ...] | None] = contextvars.ContextVar("assent.left",
+                                                                                                default=None)
 
 
 def may_repeat(run: Run, failure: Exception) -> bool:
@@ -154,7 +162,33 @@ def find_open_blocks() -> list[Block]:
     return [block for reference in _BLOCKS.get() if (block := reference()) and block.is_open]
 
 
+@contextlib.contextmanager
+def leaving_blocks() -> Iterator[None]:
+    token = _LEFT.set(_BLOCKS.get())
+    try:
+        yield
+    finally:
+        _LEFT.reset(token)
+
+
+def is_outside() -> bool:
+    return _LEFT.get() is not None
+
+
+def has_left(block: Block) -> bool:
+    return weakref.ref(block) in (_LEFT.get() or ())
+
+
+def find_enclosing() -> Block | None:
+    """Return the open transaction that the caller's work is meant for."""
+    blocks = find_open_blocks()
+    return blocks[-1] if blocks and not (has_left(blocks[-1]) or blocks[-1].gate.is_ending) else None
+
+
 def note_begin(block: Block) -> None:
+    for each in () if block.is_joined else find_open_blocks():
+        if each.service_run and has_left(each):
+            each.service_run.blocks.append(block)
     outer = [reference for reference in _BLOCKS.get() if (each := reference()) and each.is_open]
     _BLOCKS.set((*outer, weakref.ref(block)))
     for run in RUNS.get():

@@ -289,6 +289,18 @@ def may_change_rows(text: str) -> bool:
     return verb in _ROW_CHANGES or ((verb == "WITH" or ";" in text) and bool(_LATER_CHANGE.search(text)))
 
 
+def _changes_rows(words: list[str]) -> bool:
+    return words[0] in _ROW_CHANGES or words[0] == "WITH" and any(
+        before in ("(", ")") and word in _ROW_CHANGES and after != "("
+        for before, word, after in zip(words, words[1:], words[2:]))
+
+
+def changes_rows(text: str, is_postgresql: bool) -> bool:
+    """Like `may_change_rows()`, but strings and comments never count."""
+    return may_change_rows(text) and (_read_verb(text) in _ROW_CHANGES
+                                      or any(map(_changes_rows, _list_statements(text, is_postgresql))))
+
+
 def may_write(text: str) -> bool:
     """False for a text without a change of rows that only reads, locks or sets. It is as quick and rough."""
     if (verb := _read_verb(text)) in ("SELECT", "WITH", "SET"):

@@ -8,12 +8,10 @@ from sqlalchemy.engine import Engine
 from sqlalchemy.orm import Session, scoped_session
 
 from .. import AsyncClient, AsyncTransaction, Client, Transaction, UsageError
-from .._core.ambient import find_joined
 from .._drivers.patches import find_library
-from .._integrations.request import Request, find_request, warn_once
+from .._integrations.request import Request, find_request
 from .._integrations.sqlalchemy.bridge import AsyncBridge, Bridge
 from .._integrations.sqlalchemy.engines import read_engines
-from .._integrations.sqlalchemy.pools import BORROWER
 from .._integrations.sqlalchemy.sharing import adopt_engines, open_share, watch_engines
 
 if TYPE_CHECKING:  # It needs greenlet, which a synchronous program may lack.
@@ -71,7 +69,6 @@ def _block(client: Client, session: Any, engines: _Engines, name: str | None,
             yield request.transaction
         return
     named = read_engines(engines)
-    _warn_if_nested()
     with client.transaction(name, wait=wait) as transaction, Bridge(transaction, session, named).begin():
         yield transaction
 
@@ -88,7 +85,6 @@ async def _async_block(client: AsyncClient, session: Any, engines: _AsyncEngines
             yield request.transaction
         return
     named = read_engines(engines)
-    _warn_if_nested()
     async with client.transaction(name, wait=wait) as transaction, AsyncBridge(transaction, session, named):
         yield transaction
 
@@ -101,14 +97,6 @@ def _find_request(engines: Mapping[Any, Any], is_async: bool) -> Request | None:
                              "request has joined with the other kind. Give the middleware the same client")
         open_share(request).add(adopt_engines(engines, is_async))
     return request
-
-
-def _warn_if_nested() -> None:
-    """Only warn, because the program may want two transactions. In a join, both commit with the caller."""
-    if (outer := BORROWER.get()) and outer.is_calling() and not find_joined():
-        warn_once("assent.sqlalchemy.atomic() is inside another one, but commits by itself, even if the outer "
-                  "one then rolls back. To commit together, use one atomic() with all engines, and one session "
-                  "with binds={ModelA: engine_a, ModelB: engine_b}")
 
 
 def _find_session(given: Any, kind: type, scoped_kind: type) -> Any:

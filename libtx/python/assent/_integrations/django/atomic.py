@@ -16,8 +16,11 @@ from django.utils.asyncio import async_unsafe
 from ..._core.client import Transaction
 from ..._rules.causes import Cause, blame, read_codes
 from ..._rules.journal import Journal
+from ..._rules.runs import has_left, is_outside
 from ...errors import Error, Hazard, RolledBack, UsageError
-from .database import Database, Entry, count_test_blocks, find_start, is_in_djangos_block, is_in_transaction
+from .database import (CANNOT_LEAVE, Database, Entry, count_test_blocks, find_start, is_in_djangos_block,
+                       is_in_transaction)
+from .outside import COVERED
 from .settings import USE_TESTING_CLIENT, VENDORS, begins_branches, find_resource, get_client
 from .transaction import NO_END, LazyTransaction
 
@@ -69,6 +72,8 @@ def _check_adoption(wrapper: Any, is_real: bool) -> None:
 
 def _check_alias(alias: str, is_real: bool) -> None:
     wrapper = connections[alias]
+    if id(wrapper) in COVERED and is_outside():
+        raise UsageError(CANNOT_LEAVE % alias)
     if is_real and count_test_blocks(wrapper):
         raise UsageError(f"{alias}: atomic() would commit the transaction of Django's TestCase. Put "
                          f"{USE_TESTING_CLIENT} into the test settings, or use TransactionTestCase")
@@ -99,7 +104,10 @@ class _Work:
     Django's own blocks can be outermost too, one for each alias. The last of them all ends the transaction.
     """
 
+    is_djangos = False  # ASSENT_ATOMIC has begun it, and the program has opened no block of ours in it.
+
     def __init__(self, transaction: Transaction) -> None:
+        self.outer: _Work | None = getattr(_current, "work", None)  # the one that outside() has left
         transaction._core.gate.savepoints.framework = self
         self.journal = Journal()
         self.transaction = transaction
@@ -223,7 +231,7 @@ class _Work:
                 raise
         self.outermost.remove(alias)
         if not self.outermost:
-            _current.work = None  # Clear it first, because a hook may open a new block.
+            _current.work = self.outer  # Do that first, because a hook may open a new block.
             self.leave(exception)
         elif exception is not None or (alias and self.databases[alias].needs_rollback):
             self.databases[alias or min(filter(None, self.outermost))].forbid_partial_rollback()
@@ -328,7 +336,14 @@ class _Work:
 
 
 def find_work() -> _Work | None:
-    return getattr(_current, "work", None)
+    work: _Work | None = getattr(_current, "work", None)
+    return None if work is None or has_left(work.transaction._core) else work
+
+
+def _list_open_aliases() -> list[str]:
+    """Return the aliases with ASSENT_RESOURCE that are in Django's own block, such as a signal's sender."""
+    return [wrapper.alias for wrapper in connections.all(initialized_only=True)
+            if "ASSENT_RESOURCE" in wrapper.settings_dict and is_in_djangos_block(wrapper)]
 
 
 def begin_work(aliases: Sequence[str], name: str | None, enter: Entry | None = None) -> _Work:
@@ -338,7 +353,7 @@ def begin_work(aliases: Sequence[str], name: str | None, enter: Entry | None = N
         work.add(aliases, enter)
     except BaseException as failure:
         if not work.outermost:
-            _current.work = None
+            _current.work = work.outer
             work.end(commit=False, exception=failure)
         raise
     return work
@@ -352,7 +367,7 @@ class atomic:
     That holds inside Django's own `atomic()` too, whose end then commits everything.
     """
 
-    _is_first_innermost = False
+    _is_request = False
 
     def __init__(self, *aliases: str, name: str | None = None, durable: bool = False) -> None:
         if not aliases or not all(isinstance(alias, str) for alias in aliases):
@@ -382,9 +397,14 @@ class atomic:
         if self._is_durable and (work or any(is_in_djangos_block(connections[alias]) for alias in aliases)):
             raise RuntimeError("a durable atomic() cannot be nested within another atomic()")
         if work is None:
+            if not (self._is_durable or is_outside()):
+                aliases = list(dict.fromkeys([*aliases, *_list_open_aliases()]))
             work = begin_work(aliases, self._name)
-            if self._is_first_innermost:
+            if self._is_request:  # Django wraps the view in one alias after the other, and in no further ones.
                 work.transaction._core.gate.order.resources.reverse()
+                work.transaction._core.gate.left_out = set(connections).difference(aliases)
+        elif work.is_djangos:
+            work.transaction._core.gate.left_out, work.is_djangos = (), False
         if work.outermost:
             work.enter_inner(aliases)
         else:

@@ -12,15 +12,18 @@ from django.db import DatabaseError, ProgrammingError, connections, transaction
 
 from ..._core.client import Transaction
 from ..._drivers.patches import find_library
+from ..._drivers.sentry import read_sql
 from ..._native.system import is_quiet
 from ..._rules.journal import Journal
-from ..._rules.runs import find_source
+from ..._rules.runs import find_source, has_left
+from ..._rules.sql import changes_rows
 from ...errors import Hazard, Heuristic, InDoubt, UsageError
 from ..redis.hooks import find_hooks_enlistment
 from ..request import refuse_hook
 from .cachalot import list_written_tables
-from .guards import COVERED, accepting_hooks
+from .guards import accepting_hooks
 from .local_settings import LocalSettingsWatch
+from .outside import COVERED
 from .pools import connecting
 from .settings import find_resource
 
@@ -29,6 +32,9 @@ _BLOCK_STATE = "in_atomic_block", "savepoint_ids", "atomic_blocks", "run_on_comm
 _FLAGS = ("commit_on_exit", "autocommit", "closed_in_transaction", "errors_occurred", "execute_wrappers",
           "savepoint_state")
 _OPEN_STATUSES = 1, 2, 3  # libpq's PQTRANS_ACTIVE, PQTRANS_INTRANS and PQTRANS_INERROR
+
+CANNOT_LEAVE = ("%s: the alias takes part in the open transaction, so assent.outside() cannot use it. Use another "
+                "alias for the same database")
 
 Entry = Callable[[], object]  # enters an `Atomic`
 
@@ -159,6 +165,7 @@ class Database:
         COVERED.add(id(wrapper))
         self._hooks.callback(COVERED.discard, id(wrapper))
         self._intercept("connect", self._guard_connect)
+        self._intercept("on_commit", self._guard_hook)
         self._intercept("rollback", self._watch_rollback)
         self._intercept("set_rollback", self._watch_set_rollback)
         self._intercept("savepoint", self._watch_savepoint)
@@ -277,11 +284,20 @@ class Database:
 
     def _watch_statement(self, execute: Callable[..., object], sql: object, *arguments: object) -> object:
         self.wrapper.connection  # Trigger the first use, in case the cursor is from before the block.
+        if has_left(self._owner._core) and changes_rows(read_sql(sql, self.wrapper.connection),
+                                                        self.wrapper.vendor == "postgresql"):
+            raise UsageError(CANNOT_LEAVE % self.wrapper.alias)
         if self.is_active:
             self._owner._core.admit(self.resource, sql, self.wrapper.vendor == "postgresql")
         elif self._is_waiting:
             _django.refuse("it cannot notice a connection's first use")
         return execute(sql, *arguments)
+
+    def _guard_hook(self, original: Callable[..., None], *arguments: object, **options: object) -> None:
+        """Refuse a hook that outside() would get past a joined transaction's refusal."""
+        if self._owner._core.is_joined and has_left(self._owner._core):
+            raise UsageError(CANNOT_LEAVE % self.wrapper.alias)
+        original(*arguments, **options)
 
     def _watch_rollback(self, original: Callable[[], None]) -> None:
         """Shut the gate at a rollback() in a block, because the program may ignore Django's refusal."""

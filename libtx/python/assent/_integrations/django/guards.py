@@ -19,9 +19,9 @@ from ..._drivers.patches import find_library
 from ...errors import UsageError
 from ..redis.hooks import find_hooks_enlistment
 from ..request import REQUEST_KEY, find_request, refuse_hook
+from .outside import COVERED, watch_django
 from .settings import VENDORS
 
-COVERED: set[int] = set()  # the id() of each of Django's connections that is in a block of ours
 _STATUSES = {Http404: 404, PermissionDenied: 403, BadRequest: 400, SuspiciousOperation: 400}
 
 _accepts_hooks: ContextVar[bool] = ContextVar("assent.accepts_hooks", default=False)
@@ -104,3 +104,4 @@ _django.probe("see each statement", _validates_each_statement)
 _django.wrap(BaseDatabaseWrapper, "on_commit", _check_hooks)
 _django.wrap(BaseDatabaseWrapper, "validate_no_broken_transaction", _refuse_escapes)
 _django.wrap(BaseHandler, "process_exception_by_middleware", _watch_views)
+watch_django()

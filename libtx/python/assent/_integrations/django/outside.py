@@ -1,5 +1,6 @@
-"""Reports each statement's alias to `retry()`, and the statement too if psycopg2's plain cursor hides it.
+"""Watches the aliases that take no part in a transaction. It refuses the writes of those with ASSENT_RESOURCE.
 
+It also reports each statement's alias to `retry()`, and the statement too if psycopg2's plain cursor hides it.
 Django's execute wrappers would cover only one thread.
 """
 
@@ -8,13 +9,42 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
+from django.apps import apps
+from django.conf import settings
+from django.core.cache.backends.db import BaseDatabaseCache
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.utils import CursorWrapper
+from django.utils.module_loading import import_string
 
 from ..._drivers.patches import find_library
 from ..._drivers.psycopg2_sentry import Psycopg2Sentry
-from ..._rules.runs import find_source, list_watching, note_end
+from ..._drivers.sentry import SENTRIES, read_sql
+from ..._rules.runs import find_enclosing, find_source, list_watching, note_end
+from ..._rules.sql import changes_rows
+from ..request import find_request
 from .settings import VENDORS
+
+COVERED: set[int] = set()  # the id() of each of Django's connections that is in a block of ours
+
+
+def _writes_cache_or_session(wrapper: Any, text: str) -> bool:
+    session_class = getattr(sys.modules.get("django.contrib.sessions.base_session"), "AbstractBaseSession", ())
+    tables = [model._meta.db_table for model in apps.get_models() if issubclass(model, session_class)]
+    tables += [cache["LOCATION"] for cache in settings.CACHES.values()
+               if issubclass(import_string(cache["BACKEND"]), BaseDatabaseCache)]
+    return text.startswith(tuple(f"{verb} {wrapper.ops.quote_name(table)}" for table in tables
+                                 for verb in ("INSERT INTO", "UPDATE", "DELETE FROM")))
+
+
+def _refuse_write(wrapper: Any, sql: object) -> None:
+    """Leave a joined request alone, which refuses every stray statement."""
+    block = find_enclosing()
+    if not block or wrapper.alias in block.gate.left_out or id(wrapper.connection) in SENTRIES or find_request():
+        return
+    text = read_sql(sql, wrapper.connection)
+    if changes_rows(text, wrapper.vendor == "postgresql") and not _writes_cache_or_session(wrapper, text):
+        block.gate.refuse_beside(f"{wrapper.alias}: the write",
+                                 "Name the alias in assent.django.atomic(), and write in that block's thread")
 
 
 def _is_psycopg2(connection: object) -> bool:
@@ -23,6 +53,8 @@ def _is_psycopg2(connection: object) -> bool:
 
 def _watch_statements(execute: Callable[..., object]) -> Callable[..., object]:
     def run(cursor: Any, sql: object, *arguments: object, **options: object) -> object:
+        if id(cursor.db) not in COVERED and "ASSENT_RESOURCE" in cursor.db.settings_dict:
+            _refuse_write(cursor.db, sql)
         # Skip SQLite, whose connections allow no weak reference.
         if list_watching() and cursor.db.vendor in VENDORS and (connection := cursor.db.connection) is not None:
             find_source(connection).origin = alias = find_source(cursor.db.alias)

@@ -27,7 +27,7 @@ def check_middleware() -> None:
 
 
 class _RequestBlock(atomic):
-    _is_first_innermost = True  # Django wraps the view in one alias after the other.
+    _is_request = True
 
 
 def _wrap_view(view: Callable[..., Any]) -> Callable[..., Any]:

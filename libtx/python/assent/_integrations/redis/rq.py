@@ -12,8 +12,9 @@ from typing import Any
 from ..._core.ambient import find_joined
 from ..._core.transaction import Core
 from ..._drivers.patches import find_library
+from ..._rules.runs import find_enclosing
 from ...errors import UsageError
-from ..request import admit_task, warn_once
+from ..request import admit_task
 from .enlistments import Enlistment, add_enlistment, find_enlistment
 from .pipeline import divert_pipeline, find_resource
 
@@ -41,9 +42,9 @@ def _admit_job(client: object) -> Enlistment | None:
         enlistment.check_open("job")
         return enlistment
     admit_task("a job of an RQ queue that is not enlisted", 'Call t.enlist("jobs", queue) first')
-    if of_pipeline := find_enlistment(_name_server(client)):
-        warn_once(f"{of_pipeline.resource}: RQ queues a job at once, because only a pipeline is enlisted. To "
-                  "commit the job with the transaction, enlist its queue")
+    if (of_pipeline := find_enlistment(_name_server(client))) and of_pipeline.core is find_enclosing():
+        of_pipeline.core.gate.refuse_beside(f"{of_pipeline.resource}: a job of RQ beside the enlisted pipeline",
+                                            "Enlist its queue, or pass that pipeline as pipeline=")
     return None
 
 

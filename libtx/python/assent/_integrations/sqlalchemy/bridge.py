@@ -16,12 +16,14 @@ from ..._core.client import Transaction
 from ..._drivers.patches import find_library
 from ..._rules.causes import Cause
 from ..._rules.journal import Journal
+from ..._rules.runs import find_enclosing
+from ..._rules.sql import changes_rows
 from ...errors import RolledBack, UsageError
 from .connections import (begin_adapter, choose_commit, explaining_early_listeners, find_driver_connection,
                           is_autocommit, is_lost, is_mariadb, is_read_only, settle)
 from .engines import find_resource
 from .pools import BORROWER, Borrower
-from .watch import Watch
+from .watch import Watch, enable_events
 
 MAX_FLUSHES = 100  # like SQLAlchemy's commit, for listeners that keep making changes
 
@@ -49,6 +51,8 @@ class Bridge:
         self.engines = engines
         transaction._core.gate.order.resources += engines
         self.watch = Watch(self, session)
+        for engine in engines.values():
+            enable_events(engine)
         self.borrower = Borrower(transaction._core, engines)
         self.listeners = contextlib.ExitStack()
         self.connections: list[Connection] = []  # without guests, which borrow one of these
@@ -163,6 +167,14 @@ class Bridge:
             self.check_alive()
         if (resource := self.find_resource(connection.engine)) in self.branches:
             self.transaction._core.admit(resource, statement)
+
+    def before_other_statement(self, connection: Connection, statement: str) -> None:
+        """Refuse a write to one of the engines on a connection that is not the session's."""
+        core = self.transaction._core
+        if (find_enclosing() is core and (resource := self.find_resource(connection.engine))
+                and changes_rows(statement, connection.dialect.name == "postgresql")):
+            core.gate.refuse_beside(f"{resource}: a write on another connection of the engine",
+                                    "Use the block's session")
 
     def find_resource(self, engine: Engine) -> str | None:
         return find_resource(self.engines, engine)

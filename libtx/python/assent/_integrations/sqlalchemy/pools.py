@@ -37,14 +37,8 @@ class Borrower:
         self._held.append(_describe(resource, engine.pool))
 
     def is_calling(self) -> bool:
-        """True in the transaction's own thread or task.
-
-        Another task inherits `BORROWER` too, but its wait does not hold the transaction up.
-        """
-        try:
-            return self._core.is_open and self._core.find_caller() is self._core.runtime.current()
-        except RuntimeError:  # a thread without an event loop
-            return False
+        """False in another task, which inherits `BORROWER` too, but whose wait does not hold the block up."""
+        return self._core.is_calling()
 
     def borrow(self, engine: Engine, connect: Callable[[], Any]) -> Any:
         if (resource := find_resource(self._engines, engine)) is None:

@@ -22,6 +22,7 @@ _library = find_library("sqlalchemy")
 _watches: dict[Session | Connection, "Watch"] = {}
 # Set while a session connects to this engine.
 _connecting: ContextVar[tuple["Watch", Engine] | None] = ContextVar("connecting", default=None)
+_innermost: ContextVar["Watch | None"] = ContextVar("assent.watch", default=None)
 
 
 class Listener(Protocol):
@@ -40,6 +41,8 @@ class Listener(Protocol):
     def after_begin(self, connection: Connection) -> None: ...
 
     def before_statement(self, connection: Connection, statement: str) -> None: ...
+
+    def before_other_statement(self, connection: Connection, statement: str) -> None: ...
 
     def on_savepoint(self, connection: Connection) -> None: ...
 
@@ -62,16 +65,19 @@ class Watch:
         self._given: dict[Connection, object] = {}  # the program's own, with their outer transactions
         self._guests: dict[Engine, Guest] = {}
         self._followed: list[Connection] = []
-        self._is_connecting = False
+        self.is_connecting = False
 
     @contextlib.contextmanager
     def installed(self) -> Iterator[None]:
         with (_library.replacing(self._session, "get_bind", self._watch_get_bind),
               _library.replacing(self._session, "connection", self._watch_connection)):
+            outer = _innermost.get()
             try:
                 _watches[self._session] = self
+                _innermost.set(self)
                 yield
             finally:
+                _innermost.set(outer)
                 for watched in self._session, *self._followed:
                     _watches.pop(watched, None)
 
@@ -104,7 +110,7 @@ class Watch:
 
     def _watch_get_bind(self, *arguments: Any, **options: Any) -> Any:
         bind = self._get_bind(*arguments, **options)
-        if bind is None or self._is_connecting or not (self._session.is_active and self.bridge.can_connect()):
+        if bind is None or self.is_connecting or not (self._session.is_active and self.bridge.can_connect()):
             return bind
         bind = self._choose(bind)
         # Connect here, to know whose connection begins next. The caller need not be the session.
@@ -145,10 +151,10 @@ class Watch:
                 guest.is_joining = False
         token = _connecting.set((self, bind.engine))
         try:
-            self._is_connecting = True
+            self.is_connecting = True
             return self._connection({"bind": bind}, *arguments, **options)
         finally:
-            self._is_connecting = False
+            self.is_connecting = False
             _connecting.reset(token)
 
 
@@ -207,6 +213,8 @@ def _on_begin(connection: Connection) -> None:
 def _before_statement(connection: Connection, cursor: object, statement: str, *_: object) -> None:
     if (watch := _watches.get(connection)) is not None:
         watch.bridge.before_statement(connection, statement)
+    elif (watch := _innermost.get()) is not None and not watch.is_connecting:  # A branch adopts a listener's SQL.
+        watch.bridge.before_other_statement(connection, statement)
 
 
 @listens_to_connections("savepoint")

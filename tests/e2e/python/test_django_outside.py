@@ -1,0 +1,136 @@
+"""Django's writes and blocks never commit beside a transaction."""
+
+import contextlib
+
+import assent
+import django_site
+import pytest
+from assent.django import atomic
+from banks import BANK_A, admin, sql
+from blocks import failing
+from django.core.cache import caches
+from django.db import IntegrityError, connections, transaction
+from django.http import HttpResponse
+from django.test import Client, override_settings
+from django.urls import path
+from django_site import ALL, Account, add, add_everywhere, gains, once
+
+site = django_site.site
+pytestmark = [once, pytest.mark.usefixtures("site")]
+urlpatterns = [path("", lambda request: add_everywhere(1) or HttpResponse())]
+
+
+@pytest.mark.parametrize("alias", ALL)
+def test_djangos_inner_block_undoes_all_aliases(alias):
+    with atomic(*ALL):
+        for key in 101, 101, 102:
+            with contextlib.suppress(IntegrityError), transaction.atomic(alias):
+                add_everywhere(1)
+                Account.objects.using(alias).create(id=key, balance=0)
+        with transaction.atomic(alias):
+            add_everywhere(10)
+            transaction.set_rollback(True, alias)
+    assert gains() == [2, 2, 2]
+
+
+def test_djangos_inner_block_undoes_an_alias_that_joins_inside():
+    with atomic("default"):
+        add("default", 1)
+        with failing(transaction.atomic()), atomic("bank_b"):
+            add("bank_b", 1)
+    assert gains() == [1, 0, 0]
+
+
+def test_another_aliass_rollback_outlasts_djangos_inner_block():
+    with atomic(*ALL):
+        add_everywhere(1)
+        with transaction.atomic():
+            transaction.set_rollback(True, "bank_b")
+    with pytest.raises(assent.RolledBack, match="an error was caught"), atomic(*ALL):
+        add_everywhere(1)
+        with transaction.atomic(), contextlib.suppress(IntegrityError):
+            Account.objects.using("bank_b").create(id=1, balance=0)
+    assert gains() == [0, 0, 0]
+
+
+@pytest.mark.parametrize("statement", ["UPDATE accounts SET balance = 0",
+                                       "/* why */ WITH one AS (SELECT 1) UPDATE accounts SET balance = 0"])
+def test_a_write_on_a_declared_alias_that_takes_no_part_is_refused(statement):
+    with pytest.raises(assent.RolledBack, match="outside"), atomic("bank_b"):
+        add("bank_b", 1)
+        with pytest.raises(assent.UsageError, match=r"default: .*assent\.outside\(\)"):
+            sql(connections["default"], statement)
+    assert gains() == [0, 0, 0]
+
+
+def test_a_plain_transaction_refuses_it_too(client):
+    with pytest.raises(assent.UsageError, match="outside"), client.transaction():
+        add("default", 1)
+
+
+def test_what_stays_allowed_beside_a_block():
+    with atomic("bank_b"):
+        sql(connections["default"], "WITH one AS (SELECT '; update x') SELECT * FROM one")
+        add("bank_m", 1)  # It has no ASSENT_RESOURCE.
+        transaction.on_commit(lambda: add("default", 1), "bank_b")
+    assert gains() == [1, 0, 1]
+
+
+def test_outside_commits_alone():
+    with failing(atomic("bank_b")):
+        add("bank_b", 1)
+        with assent.outside():
+            add("default", 1)
+            with atomic("default", "bank_m"):
+                add("bank_m", 1)
+        with atomic("bank_m"):
+            add("bank_m", 10)
+    assert gains() == [1, 0, 1]
+
+
+@pytest.mark.parametrize("use", [lambda: add("bank_b", 1), lambda: atomic("bank_b").__enter__()])
+def test_an_alias_cannot_leave_its_transaction(use):
+    with pytest.raises(assent.UsageError, match="another alias"), atomic("bank_b"), assent.outside():
+        use()
+
+
+def test_the_tables_for_caches_and_sessions_stay_allowed():
+    sql(admin(BANK_A), """CREATE TABLE memo (cache_key text PRIMARY KEY, value text, expires timestamp);
+                          CREATE TABLE django_session (session_key text, session_data text, expire_date date);
+                          GRANT ALL ON memo, django_session TO app""")
+    backend = {"BACKEND": "django.core.cache.backends.db.DatabaseCache", "LOCATION": "memo"}
+    try:
+        with override_settings(CACHES={"default": backend}, INSTALLED_APPS=["django.contrib.sessions"]):
+            from django.contrib.sessions.backends.db import SessionStore
+            with failing(atomic("bank_b")):
+                caches["default"].set("key", 1)
+                caches["default"].set("key", 2)
+                (session := SessionStore()).create()
+                session.delete()
+            assert caches["default"].get("key") == 2
+    finally:
+        sql(admin(BANK_A), "DROP TABLE memo, django_session")
+
+
+def test_a_request_may_leave_an_alias_out(monkeypatch):
+    monkeypatch.setitem(connections["bank_b"].settings_dict, "ATOMIC_REQUESTS", True)
+    with override_settings(ROOT_URLCONF=__name__, MIDDLEWARE=["assent.django.AtomicRequestsMiddleware"]):
+        Client().get("/")
+    assert gains() == [1, 1, 1]
+
+
+def test_djangos_own_transaction_leaves_the_other_aliases_alone(monkeypatch):
+    monkeypatch.setitem(connections["bank_m"].settings_dict, "ASSENT_ATOMIC", True)
+    with failing(transaction.atomic("bank_m")):
+        add_everywhere(1)
+    assert gains() == [1, 1, 0]
+
+
+def test_a_handlers_block_commits_with_the_senders():
+    with failing(transaction.atomic()):
+        add("default", 1)
+        with atomic("bank_b"):
+            add("bank_b", 1)
+        with assent.outside(), atomic("bank_m"):
+            add("bank_m", 1)
+    assert gains() == [0, 0, 1]
