@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 
 from .._rules.runs import RUNS, leaving_blocks
 from ..errors import UsageError
+from .holder import ENCLOSING
 from .scope import hiding_scopes, list_surrounding
 from .transaction import Core
 
@@ -23,7 +24,7 @@ def outside() -> Iterator[None]:
     """Leave the open transactions on purpose. The block's work commits by itself, even if they roll back.
 
     That includes new transactions, jobs and requests to services. An enlisted connection or pipeline stays in
-    its transaction, so use another one.
+    its transaction, so use another one. A new transaction does not require the locks around this block.
 
     >>> with client.transaction() as t:
     ...     with assent.outside(), client.transaction() as audit:
@@ -33,7 +34,11 @@ def outside() -> Iterator[None]:
     True
     """
     with leaving_blocks(), hiding_scopes():
-        yield
+        locks = ENCLOSING.set(())
+        try:
+            yield
+        finally:
+            ENCLOSING.reset(locks)
 
 
 def find_joined() -> Core | None:

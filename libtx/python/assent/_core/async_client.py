@@ -203,7 +203,8 @@ class AsyncClient(BaseClient):
         holder = make_holder(self._backend, _tasks())
         try:
             await holder.acquire(*arguments)
-            yield AsyncLock(holder)
+            with holder.enclosing(self._backend):
+                yield AsyncLock(holder)
         finally:
             await holder.release(_tasks())
 

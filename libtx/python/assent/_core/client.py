@@ -135,6 +135,7 @@ class Transaction(BaseTransaction):
     def require(self, lock: Lock) -> None:
         """Commit only if this lock from `Client.lock()` is still held.
 
+        A transaction that begins inside the lock's block needs no call, unless it is in another thread.
         Raises `LockLost` if it is lost now. After any exception the transaction cannot commit.
         """
         with self._exclusive():
@@ -241,10 +242,10 @@ class Client(BaseClient):
         """Hold a named lock for a `with` block, which may span many transactions.
 
         Raises `Locked` if others still hold it after `wait_ms`. None has no limit, and Ctrl-C has to wait too.
+        This client's transactions that begin inside the block commit only if the lock is still held.
         Inside a transaction, the lock also lasts until that ends, and its timeout limits the wait.
 
-        >>> with client.lock("interest", wait_ms=5000) as lock, client.transaction() as t:
-        ...     t.require(lock)
+        >>> with client.lock("interest", wait_ms=5000), client.transaction() as t:
         ...     t.execute("bank_a", "UPDATE accounts SET balance = balance * 1.01").affected
         100
         """
@@ -252,7 +253,8 @@ class Client(BaseClient):
         holder = make_holder(self._backend, runtime := find_runtime())
         try:
             run_now(holder.acquire(*arguments))
-            yield Lock(holder)
+            with holder.enclosing(self._backend):
+                yield Lock(holder)
         finally:
             run_now(holder.release(runtime))
 

@@ -1,7 +1,10 @@
 """The interface of a backend's named locks."""
 
 import abc
+import contextlib
+import contextvars
 import time
+from collections.abc import Iterator
 
 from .._native.runtime import Runtime
 from .._rules.gate import Gate
@@ -9,11 +12,26 @@ from .._rules.gate import Gate
 RELEASED = "the lock is released, because its block has ended"
 WATCH_SLICE_MS = 500  # Watch in slices, to notice signals, a cancellation and the end of the lock's block.
 
+# The locks whose blocks surround the caller.
+ENCLOSING: contextvars.ContextVar[tuple["Holder", ...]] = contextvars.ContextVar("assent.locks", default=())
+
 
 class Holder(abc.ABC):
     """The owner of a named lock that outlives transactions. `release()` follows even a failed `acquire()`."""
 
     token: int
+    backend: object = None  # the client's, while the program is in the lock's block
+
+    @contextlib.contextmanager
+    def enclosing(self, backend: object) -> Iterator[None]:
+        """Make the client's transactions that begin inside require this lock."""
+        self.backend = backend
+        try:
+            ENCLOSING.set((*ENCLOSING.get(), self))
+            yield
+        finally:  # Use no token, because a framework may leave a block in another context.
+            self.backend = None
+            ENCLOSING.set(tuple(each for each in ENCLOSING.get() if each.backend))
 
     @abc.abstractmethod
     async def acquire(self, name: bytes, shared: int, wait_ms: int, caller: object = None) -> None:

@@ -27,7 +27,7 @@ from ..errors import (CommittedWithError, Deadlock, Error, Hazard, Heuristic, In
                       UsageError)
 from .calls import OPEN_CALLS, Call
 from .expiry import Expiry
-from .holder import Holder
+from .holder import ENCLOSING, Holder
 from .outbox import Command, Outbox, make_command
 from .plugins import find_sender
 from .scope import Scope
@@ -60,7 +60,7 @@ class Core(abc.ABC):
         "_pid", "_id", "_is_busy", "_is_ended", "_deadlock", "_span", "calls_mutex", "losses", "has_loose_work",
         "_hook_calls", "silent_service", "context", "callers", "parent", "service_run", "is_prepared",
         "pool_sizes", "keeper", "_vote", "_grounds", "is_refused", "_may_abstain", "_abstains", "_parent_call",
-        "_parts", "_refusing_parts", "_part_failure", "_written_by_parts")
+        "_parts", "_refusing_parts", "_part_failure", "_written_by_parts", "_enclosing_locks")
 
     # False for `assent.testing`. It never ends a framework's connection; the framework does that afterwards.
     is_real = True
@@ -90,6 +90,7 @@ class Core(abc.ABC):
         self._is_ended = False
         self._deadlock: Error | None = None  # set by the rollback of a victim
         self._span: Span | None = None
+        self._enclosing_locks: tuple[Holder, ...] = ()
 
         # As a caller
         self.calls_mutex: Any = getattr(_thread, "RLock")()  # It keeps the end from freeing a call in use.
@@ -205,6 +206,9 @@ class Core(abc.ABC):
             if self.parent:
                 self._call_parent(self.parent)
             await self._begin()
+            for holder in self._enclosing_locks:
+                if holder.backend is self.backend:
+                    await self._require(holder.lend_to(self.gate))
             self.expiry.start(self._expire)
             self.scope.open(is_guest=self.is_open)  # A framework has announced it, maybe in another thread.
             self.is_open = True
@@ -221,8 +225,10 @@ class Core(abc.ABC):
             raise
 
     def _note_begin(self) -> None:
-        if not (self.is_open or self.is_joined) and (outer := find_enclosing()) and outer.is_calling():
-            outer.gate.refuse_beside("a transaction inside another one", "Do its work in the outer one")
+        if not (self.is_open or self.is_joined):
+            if (outer := find_enclosing()) and outer.is_calling():
+                outer.gate.refuse_beside("a transaction inside another one", "Do its work in the outer one")
+            self._enclosing_locks = ENCLOSING.get()
         note_begin(self)
         if self.find_caller() is None:
             self.find_caller = weakref.ref(self.runtime.current())
