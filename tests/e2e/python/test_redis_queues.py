@@ -473,15 +473,15 @@ def test_a_dropped_task_releases_its_lock(site, r):
 
 
 @pytest.mark.parametrize("kind", ["celery", "rq", "lock"])
-def test_a_service_cannot_send_before_its_caller_commits(client, r, kind, caplog):
-    def serve(is_enlisted, context, writes=True):
+def test_a_service_cannot_send_before_its_caller_commits(client, r, kind):
+    def serve(is_enlisted, context, writes=True, around=contextlib.nullcontext):
         with contextlib.closing(psycopg.connect(BANK_A)) as conn, client.join(context) as t:
             if writes:
                 t.enlist("bank_a", conn)
                 conn.execute("UPDATE accounts SET balance = balance")
             if is_enlisted:
                 t.enlist("jobs", sender)
-            with contextlib.suppress(assent.UsageError):
+            with contextlib.suppress(assent.UsageError), around():
                 send()
         return 200, "", t.vote
 
@@ -491,8 +491,10 @@ def test_a_service_cannot_send_before_its_caller_commits(client, r, kind, caplog
                         "lock": (app, lambda: send_once.delay(1))}[kind]
         assert "cannot run in a joined transaction" in str(call(client, functools.partial(serve, False)).error)
         assert (count_jobs(r), r.keys("once:*")) == (0, [])
-        assert call(client, functools.partial(serve, False, writes=False)).error is None
-        assert count_jobs(r) == 1 and "is sent before the caller's commit" in caplog.text
+        assert "outside()" in str(call(client, functools.partial(serve, False, writes=False)).error)
+        assert count_jobs(r) == 0
+        assert call(client, functools.partial(serve, False, around=assent.outside)).error is None
+        assert count_jobs(r) == 1
         error = call(client, functools.partial(serve, True)).error
     if kind == "lock":
         assert "takes a lock" in str(error)

@@ -2,14 +2,12 @@
 
 import contextlib
 import contextvars
-import functools
-import logging
 import math
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Any, Protocol
 
-from .._core.ambient import find_joined, list_cores
+from .._core.ambient import find_joined
 from .._core.async_client import _tasks
 from .._core.calls import CONTEXT_HEADER
 from .._rules.causes import describe, read_cause
@@ -40,18 +38,9 @@ def refuse_hook(hook: str,
     raise UsageError(why)
 
 
-def admit_task(task: str, remedy: str) -> None:
-    """Allow a task that is sent at once, unless it could overtake a joined transaction's changed rows."""
-    if (joined := find_joined()) is None:
-        return
-    if any(core.has_changed_rows() for core in (joined, *list_cores()) if core.is_joined):
-        refuse_hook(task, remedy)
-    warn_once(f"{task} is sent before the caller's commit, and no rollback takes it back. {remedy}")
-
-
-@functools.lru_cache(maxsize=1024)
-def warn_once(text: str) -> None:
-    logging.getLogger("assent").warning("%s", text)
+def refuse_task(task: str, remedy: str) -> None:
+    """Refuse, in a joined transaction, a task that is sent at once."""
+    refuse_hook(task, f"{remedy}. To send it at once, put it into `with assent.outside():`")
 
 
 class Connections(Protocol):

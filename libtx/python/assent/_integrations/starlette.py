@@ -8,7 +8,7 @@ from typing import Any
 
 from .._core.ambient import find_joined
 from .._drivers.patches import find_library
-from .request import REQUEST_KEY, warn_once
+from .request import REQUEST_KEY, refuse_hook
 
 
 def _note_raised(scope: Any, exception: Exception) -> None:
@@ -48,17 +48,15 @@ def _watch_exceptions(call: Callable[..., Awaitable[None]]) -> Callable[..., Awa
 
 
 def _watch_task(run: Callable[[object], Awaitable[None]]) -> Callable[[object], Awaitable[None]]:
-    """Only warn of a background task, because one that just writes in the transaction is correct."""
-    async def warn_and_run(task: object) -> None:
+    async def check_and_run(task: object) -> None:
         if find_joined():
             function = getattr(task, "func", task)
             function = function.func if isinstance(function, functools.partial) else function
-            warn_once(f"the background task {getattr(function, '__qualname__', type(function).__qualname__)} "
-                      "runs before the caller's commit, and a rollback undoes only its writes in the "
-                      "transaction. For any other work, such as mail, queue a Redis job")
+            refuse_hook(f"the background task {getattr(function, '__qualname__', type(function).__qualname__)}",
+                        "Call the function in the handler, or queue a Redis job in the transaction")
         await run(task)
 
-    return warn_and_run
+    return check_and_run
 
 
 @functools.cache

@@ -15,7 +15,7 @@ from ..._core.outbox import Command
 from ..._core.transaction import Core
 from ..._drivers.patches import Library, find_library
 from ...errors import UsageError
-from ..request import admit_task
+from ..request import refuse_task
 from .enlistments import Enlistment, add_enlistment, find_enlistment
 from .pipeline import divert_pipeline
 from .task_locks import watch_task_locks
@@ -110,8 +110,8 @@ class _Sender:
         if self._is_retry(message):
             return self._send(producer, name, message, *arguments, **options)
         if (enlistment := find_enlistment(self._app)) is None:
-            admit_task(f"the task {name} of a Celery application that is not enlisted",
-                       'Call t.enlist("jobs", app) first, in the same thread')
+            refuse_task(f"the task {name} of a Celery application that is not enlisted",
+                        'Call t.enlist("jobs", app) first, in the same thread')
             return self._send(producer, name, message, *arguments, **options)
         enlistment.check_open("task")
         core, resource = enlistment

@@ -14,7 +14,7 @@ from ..._core.transaction import Core
 from ..._drivers.patches import find_library
 from ..._rules.runs import find_enclosing
 from ...errors import UsageError
-from ..request import admit_task
+from ..request import refuse_task
 from .enlistments import Enlistment, add_enlistment, find_enlistment
 from .pipeline import divert_pipeline, find_resource
 
@@ -41,7 +41,7 @@ def _admit_job(client: object) -> Enlistment | None:
     if enlistment := _find_enlisted_queue(client):
         enlistment.check_open("job")
         return enlistment
-    admit_task("a job of an RQ queue that is not enlisted", 'Call t.enlist("jobs", queue) first')
+    refuse_task("a job of an RQ queue that is not enlisted", 'Call t.enlist("jobs", queue) first')
     if (of_pipeline := find_enlistment(_name_server(client))) and of_pipeline.core is find_enclosing():
         of_pipeline.core.gate.refuse_beside(f"{of_pipeline.resource}: a job of RQ beside the enlisted pipeline",
                                             "Enlist its queue, or pass that pipeline as pipeline=")

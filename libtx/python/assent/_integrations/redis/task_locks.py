@@ -17,7 +17,7 @@ from ..._core.ambient import find_joined
 from ..._core.scope import list_scopes
 from ..._core.transaction import Core
 from ..._drivers.patches import find_library
-from ..request import admit_task, refuse_hook
+from ..request import refuse_hook, refuse_task
 from .enlistments import find_enlistment
 
 _RELEASE = "if redis.call('GET', KEYS[1]) == ARGV[1] then redis.call('DEL', KEYS[1]) end"
@@ -68,7 +68,7 @@ def _watch_commands(execute: Callable[..., object]) -> Callable[..., object]:
         locking = f"the task {task.name}, which takes a lock when it is sent,"
         remedy = "Enlist the application, and send a plain task that sends this one"
         if not (enlistment := find_enlistment(task.app.amqp.app)):
-            admit_task(locking, remedy)  # Check now, because a later refusal would leave its lock behind.
+            refuse_task(locking, remedy)  # Check now, because a later refusal would leave its lock behind.
             return execute(client, *words, **options)
         refuse_hook(locking, remedy)
         enlistment.check_open("task")

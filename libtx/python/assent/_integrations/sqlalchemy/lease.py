@@ -2,6 +2,7 @@
 
 import contextlib
 import functools
+import logging
 import re
 from collections.abc import Callable, Iterator
 from typing import Any, Self
@@ -13,7 +14,7 @@ from ..._native.runtime import Runtime, run_now
 from ..._native.system import read_clock_ms
 from ..._rules.settings import list_local_settings
 from ..._rules.sql import Effect, find_effect, find_savepoint_commands, only_reads, only_sets
-from ..request import Request, warn_once
+from ..request import Request
 from .branch import Branch
 
 # Other methods count as writes, unless their SQL shows that they only read.
@@ -23,6 +24,11 @@ _PASSIVE = ("_", "fetch", "close", "nextset", "scroll", "set", "mogrify", "chara
 _WHOLE_RESET = re.compile(
     r"\s*(\w+\s+all|select\s+(pg_advisory_unlock_all|release_all_locks)\(\))[\s;]*", re.I)
 POLL_MS = 2
+
+
+@functools.cache
+def warn_once(text: str) -> None:
+    logging.getLogger("assent").warning("%s", text)
 
 
 def pause(runtime: Runtime) -> None:
