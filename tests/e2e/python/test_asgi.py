@@ -16,7 +16,7 @@ import psycopg
 import pytest
 import sqlalchemy
 from assent._core.ambient import find_joined
-from assent._integrations.request import REQUEST, warn_once
+from assent._integrations.request import REQUEST
 from assent.asgi import JoinMiddleware
 from assent.sqlalchemy import atomic
 from banks import BANK_A, BANK_B, ISOLATION, MOVED, UNCHANGED, admin, python, wait_until
@@ -197,20 +197,16 @@ def test_a_dependency_takes_part(ask, banks):
 
 
 @once
-def test_a_background_task_takes_part_with_a_warning(ask, banks, caplog):
-    def credit():
-        with banks.b.begin() as connection:
-            connection.execute(ADD)
-
+def test_a_background_task_is_refused(ask, banks):
     def handler(tasks: BackgroundTasks):
-        tasks.add_task(credit)
+        tasks.add_task(mails.append, "paid")
         with banks.make_session() as session:
-            session.get(Payer, 1).balance -= 10
+            transfer(session)
             session.commit()
 
-    assert (ask(handler, commit=False).status, banks.balances()) == (200, UNCHANGED)
-    assert (ask(handler, inner=pass_on).error, banks.balances()) == (None, MOVED)
-    assert caplog.text.count("credit runs before the caller's commit") == 1
+    mails = []
+    assert "the background task list.append cannot run in a joined transaction" in ask(handler).error.text
+    assert (mails, banks.balances()) == ([], UNCHANGED)
 
 
 @once
@@ -770,27 +766,13 @@ def test_a_listeners_clean_up_spares_the_other_sessions(run, banks, name, clean_
     assert (run(work).error, seen) == (None, ["red pg_catalog", "blue public", "red pg_catalog", " public"])
 
 
-@once
-def test_a_session_without_a_tenant_inherits_none(run, banks, caplog):
-    def choose(conn, *_):
-        if choices:
-            execute_raw(conn, choices.pop(0))
-
-    def work(_):
-        with banks.sync_b.connect() as first:
-            first.scalar(text("SELECT 1"))
-            with banks.sync_b.connect() as second:
-                seen.extend(second.scalar(text(f"SHOW {name}")) for name in ("app.tenant", "lock_timeout"))
-
-    seen, choices = [], ["SET app.tenant = 'red'", "SET lock_timeout = '7s'"]
-    event.listen(banks.sync_b, "checkin", lambda conn, *_: execute_raw(conn, "RESET ROLE; RESET ALL"))
-    event.listen(banks.sync_b, "checkout", choose)
-    assert (run(work).error, seen) == (None, ["", "7s"])
-    assert "set it at every checkout" in caplog.text
+def is_refused(answer):
+    assert answer.error is None or "would inherit" in answer.error.text
+    return answer.error is not None
 
 
 @once
-def test_a_reset_that_drops_a_functions_tenant_warns(run, banks, caplog):
+def test_a_reset_that_could_drop_a_tenant_is_refused(run, banks):
     def commit(statement, conn, *_):
         execute_raw(conn, statement)
         conn.commit()
@@ -800,13 +782,11 @@ def test_a_reset_that_drops_a_functions_tenant_warns(run, banks, caplog):
             seen.append(second.scalar(text("SHOW app.tenant")))
 
     seen = []
-    warn_once.cache_clear()
     execute_raw(admin(BANK_B), "CREATE OR REPLACE FUNCTION choose_red() RETURNS text LANGUAGE sql "
                                "AS $$SELECT set_config('app.tenant', 'red', false)$$")
     event.listen(banks.sync_b, "checkin", functools.partial(commit, "RESET ROLE; RESET ALL"))
     event.listen(banks.sync_b, "checkout", functools.partial(commit, "SELECT choose_red()"))
-    assert (run(work).error, seen) == (None, [""])
-    assert "choose it with SET LOCAL" in caplog.text
+    assert ("at every checkout" in run(work).error.text, seen) == (True, [])
 
 
 @once
@@ -815,8 +795,7 @@ def test_a_reset_that_drops_a_functions_tenant_warns(run, banks, caplog):
     ("SET app.actor = '7s'", True), ("SET lock_timeout = '7s'", True), ("SET LOCAL app.actor = '7s'", False),
     ("SET app.tenant = '7s'", False), ("SET app.actor = '7s', RESET app.actor", False),
     ("SET app.actor = '7s', SET app.actor TO DEFAULT", False)])
-def test_a_reset_that_keeps_a_closed_sessions_setting_warns(run, banks, caplog, clean_up, statements,
-                                                            is_inherited):
+def test_a_reset_that_keeps_a_closed_sessions_setting_is_refused(run, banks, clean_up, statements, is_inherited):
     def work(_):
         with banks.sync_b.connect():
             with banks.sync_b.begin() as second:
@@ -827,10 +806,9 @@ def test_a_reset_that_keeps_a_closed_sessions_setting_warns(run, banks, caplog, 
                             for name in ("app.actor", "app.tenant", "lock_timeout"))
 
     seen = []
-    warn_once.cache_clear()
     event.listen(banks.sync_b, "checkin", lambda conn, *_: execute_raw(conn, clean_up))
     event.listen(banks.sync_b, "checkout", lambda conn, *_: execute_raw(conn, "SET app.tenant = 'red'"))
-    assert (run(work).error, "7s" in seen, "Use SET LOCAL" in caplog.text) == (None, is_inherited, is_inherited)
+    assert (is_refused(run(work)), "7s" in seen) == (is_inherited, False)
 
 
 @once
@@ -838,7 +816,7 @@ def test_a_reset_that_keeps_a_closed_sessions_setting_warns(run, banks, caplog, 
 @pytest.mark.parametrize("steps, is_inherited", [
     ("set commit", True), ("set rollback", False), ("set", False), ("set commit reset rollback", True),
     ("save set undo commit", False), ("set save set undo commit", True)])
-def test_only_a_setting_that_lasts_warns(run, banks, caplog, events, steps, is_inherited):
+def test_only_a_setting_that_lasts_is_refused(run, banks, events, steps, is_inherited):
     def work(_):
         with contextlib.closing(banks.sync_b.raw_connection()) as first:
             for step in steps.split():
@@ -849,45 +827,47 @@ def test_only_a_setting_that_lasts_warns(run, banks, caplog, events, steps, is_i
     statements = {"set": "SET app.actor = 'red'", "reset": "RESET app.actor", "save": "SAVEPOINT s",
                   "undo": "ROLLBACK TO s"}
     seen = []
-    warn_once.cache_clear()
     event.listen(banks.sync_b, events.split()[0], lambda conn, *_: execute_raw(conn, "RESET ALL"))
     if "checkout" in events:
         event.listen(banks.sync_b, "checkout", lambda *_: None)
-    assert (run(work).error, "red" in seen, "may inherit" in caplog.text) == (None, is_inherited, is_inherited)
+    assert (is_refused(run(work)), "red" in seen) == (is_inherited, False)
 
 
 @with_drivers(*SYNC)
-@pytest.mark.parametrize("name, warns", [("checkin", True), ("reset", True), ("checkout", False), ("", False)])
-def test_a_tenant_that_no_listener_resets_warns(run, banks, caplog, name, warns):
+@pytest.mark.parametrize("name, chooses, is_inherited", [
+    ("checkin", False, True), ("reset", False, True), ("reset", True, False), ("checkout", False, False),
+    ("", False, False)])
+def test_a_tenant_that_no_listener_resets_is_refused(run, banks, name, chooses, is_inherited):
     def work(_):
         with banks.sync_b.begin() as first:
             first.execute(text(choice % "information_schema"))
         with banks.sync_b.begin() as second:
-            second.execute(text(choice % own))
+            if chooses:
+                second.execute(text(choice % own))
+            second.execute(text("SELECT 1"))
 
     choice, own = ("USE %s", "bank") if banks.is_mariadb else ("SET search_path TO %s", "public")
-    warn_once.cache_clear()
     banks.sync_b.pool.dispatch.checkin.clear()  # the fixture's
     if name:
         event.listen(banks.sync_b, name, lambda conn, *_: conn and execute_raw(conn, choice % own))
     if name == "checkout":
         event.listen(banks.sync_b, "reset", lambda *_: None)
-    assert (run(work).error, "may inherit" in caplog.text) == (None, warns)
+    assert is_refused(run(work)) == is_inherited
 
 
-@pytest.mark.parametrize("banks, statements, warns", [
+@pytest.mark.parametrize("banks, statements, is_inherited", [
     ("mysql+pymysql", "SET @tenant = 1", True), (SYNC[0], "SET ROLE app, RESET ALL", True),
     (SYNC[0], "SET ROLE app, SET ROLE NONE", False)], indirect=["banks"])
-def test_an_inherited_role_or_variable_warns(run, banks, caplog, statements, warns):
+def test_an_inherited_role_or_variable_is_refused(run, banks, statements, is_inherited):
     def work(_):
         with banks.sync_b.begin() as first:
             for statement in statements.split(", "):
                 first.execute(text(statement))
-        banks.sync_b.connect().close()
+        with banks.sync_b.connect() as second:
+            second.execute(text("SELECT 1"))
 
-    warn_once.cache_clear()
     event.listen(banks.sync_b, "reset", lambda *_: None)
-    assert (run(work).error, "may inherit" in caplog.text) == (None, warns)
+    assert is_refused(run(work)) == is_inherited
 
 
 @once

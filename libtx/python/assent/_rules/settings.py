@@ -119,7 +119,6 @@ class Tenants:
         self._is_postgresql, self._local, self._fetch, self._execute = is_postgresql, local, fetch, execute
         self._choices: dict[object, _Choices] = {}
         self._initial: dict[str, object] = {}  # the latest choices of the pool's listeners
-        self.undoes_resets = True
         self.has_undone_reset = False
         self.has_narrowed_reset = False  # the latest RESET ALL has reached only the known settings
         self._setters: dict[str, object] = {}  # by setting, the user whose plain SET is the latest change
@@ -158,7 +157,7 @@ class Tenants:
             names.update(_VARIABLE.findall(sql.lower()) if sql else ["database"])
         named = _list_settings(sql or "", parameters, is_local=False)
         may_reset = self._is_postgresql and sql and (is_checkin or "all" in named)
-        is_undone = (may_reset and "all" in named and self.undoes_resets and len(self._choices) > 1
+        is_undone = (may_reset and "all" in named and len(self._choices) > 1
                      and is_clean_up(sql or "", True) and not any(find_savepoint_commands(sql or "", True)))
         known = self.list_reset_by("DISCARD") if self._is_postgresql else ["database"]
         suspects = set(known) - own.masked if may_reset or sql is None else set()

@@ -9,7 +9,7 @@ from typing import Any
 from sqlalchemy.engine import Engine
 
 from ..._rules.settings import LocalSettings, Tenants, make_change, make_query
-from ..._rules.sharing import PASSED, Sharing
+from ..._rules.sharing import Sharing
 from ..._rules.sql import find_savepoint_commands, is_ordinary, is_undone_by_rollback
 from ...errors import RolledBack, UsageError
 from ..request import Request
@@ -139,8 +139,7 @@ class Branch:
         """Return the argument for `lend_settings()`."""
         for name in (lost := self.tenants.find_lost(user, sql, parameters)):
             if not self.tenants.can_lend(name, sql):
-                self._damage = self._damage or _SWITCHED % name
-                self.check_alive()
+                self.refuse(_SWITCHED % name)
         self.tenants.note_statement(user, sql, parameters)
         return lost
 
@@ -174,8 +173,9 @@ class Branch:
         if self._writers[-1:] != [savepoint]:
             self._writers.append(savepoint)
 
-    def refuse_passed(self) -> None:
-        self._damage = self._damage or PASSED
+    def refuse(self, why: str) -> None:
+        """Raise, and forbid the vote."""
+        self._damage = self._damage or why
         self.check_alive()
 
     def check_alone(self, savepoint: str) -> bool:

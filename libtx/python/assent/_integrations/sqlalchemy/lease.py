@@ -13,7 +13,8 @@ from ..._drivers.sentry import WRITING_SQL, read_sql
 from ..._native.runtime import Runtime, run_now
 from ..._native.system import read_clock_ms
 from ..._rules.settings import list_local_settings
-from ..._rules.sql import Effect, find_effect, find_savepoint_commands, only_reads, only_sets
+from ..._rules.sharing import PASSED
+from ..._rules.sql import Effect, find_effect, find_savepoint_commands, is_clean_up, only_reads, only_sets
 from ..request import Request
 from .branch import Branch
 
@@ -23,6 +24,9 @@ _PASSIVE = ("_", "fetch", "close", "nextset", "scroll", "set", "mogrify", "chara
 # A rollback could not undo most of these, so a listener must not send them while others use the session.
 _WHOLE_RESET = re.compile(
     r"\s*(\w+\s+all|select\s+(pg_advisory_unlock_all|release_all_locks)\(\))[\s;]*", re.I)
+_RESET_SHARED = ("a pool's listener has reset the settings that another open session shares in a joined request. "
+                 "Close that session first, or SET a tenant at every checkout, even an empty one. In place of "
+                 "an SQL function that sets it, use SET LOCAL in each transaction")
 POLL_MS = 2
 
 
@@ -72,7 +76,8 @@ class Lease:
     It takes no other attributes, because a driver's settings such as `autocommit` would have no effect.
     """
 
-    __slots__ = "modes", "event", "_set_up", "_turns", "_branch", "_conn", "_savepoint", "_user", "__weakref__"
+    __slots__ = ("modes", "event", "_leftovers", "_turns", "_branch", "_conn", "_savepoint", "_user",
+                 "__weakref__")
 
     def __init__(self, turns: Turns, branch: Branch) -> None:
         self.modes: dict[str, Any] = {}  # by execution option
@@ -81,7 +86,7 @@ class Lease:
         self._savepoint: str | None = None
         self._user = object()  # stands for the lease without keeping it alive
         self.event = ""  # of the pool, while its listeners run
-        self._set_up: list[tuple[str, object]] = []  # their statements that write nothing, with the parameters
+        self._leftovers: list[str] = []  # settings of closed users that the pool's listeners would have reset
         branch.tenants.add(self._user)
 
     def __getattr__(self, name: str) -> Any:
@@ -128,23 +133,22 @@ class Lease:
                     raise
 
     def finish_set_up(self, has_skipped_listener: bool) -> None:
-        """Let an undone RESET ALL take effect if no tenant's name is known, or this user would inherit one."""
+        """Refuse a RESET ALL if no tenant's name is known, because some session would lose or inherit one."""
         tenants = self._branch.tenants
         if tenants.has_undone_reset and tenants.list_reset_by("RESET") == ["search_path"]:
-            warn_once("a pool's listener has reset the settings that another open session shares. If they "
-                      "include a tenant, set it at every checkout, also if it is empty. A tenant from an SQL "
-                      "function is lost in the new session too: choose it with SET LOCAL in each transaction")
-            tenants.undoes_resets = False
-            try:
-                for sql, parameters in list(self._set_up):
-                    self.cursor().execute(sql, *([] if parameters is None else [parameters]))
-            finally:
-                tenants.undoes_resets = True
-        if (has_skipped_listener or tenants.has_narrowed_reset) and (names := tenants.list_leftovers()):
-            remedy = "Use SET LOCAL" if self._branch.is_postgresql else "Set it in a `checkout` listener"
-            warn_once(f"a closed session has set {names[0]}, and a pool's listener cannot reset that in a "
-                      f"joined request, so later sessions may inherit it. {remedy}")
+            self._branch.refuse(_RESET_SHARED)
+        if has_skipped_listener or tenants.has_narrowed_reset:
+            self._leftovers = tenants.list_leftovers()
         tenants.has_undone_reset = tenants.has_narrowed_reset = False
+
+    def _refuse_leftovers(self, sql: str) -> None:
+        """Refuse a statement under a closed session's setting, unless it may be choosing its own value."""
+        branch = self._branch
+        self._leftovers = [name for name in branch.tenants.list_leftovers() if name in self._leftovers]
+        if self._leftovers and not (is_clean_up(sql, branch.is_postgresql) or "set_config" in sql.lower()):
+            remedy = "Use SET LOCAL" if branch.is_postgresql else "Set it in a `checkout` listener"
+            branch.refuse(f"a closed session has set {self._leftovers[0]}, and a pool's listener cannot reset "
+                          f"that in a joined request, so this session would inherit it. {remedy}")
 
     def _send(self, sql: str, parameters: object, caller: object, is_set_up: bool,
               call: Callable[[], object]) -> Any:
@@ -152,7 +156,9 @@ class Lease:
         branch, request = self._branch, self._turns.request
         branch.check_modes(self.modes)
         if not (is_set_up or branch.sharing.admit(self._user, caller, sql, read_clock_ms())):
-            branch.refuse_passed()
+            branch.refuse(PASSED)
+        if self._leftovers and not self.event:
+            self._refuse_leftovers(sql)
         try:
             request.core.gate.set_up = branch.resource if is_set_up else None
             branch.switch_settings(self._user, sql)
@@ -163,8 +169,6 @@ class Lease:
                 self._prepare_write(sql)
             elif is_set_up and Effect.WRITES in find_effect(sql or None, branch.is_postgresql):
                 branch.note_write("")  # A function may write, so nobody else's rollback may undo it unnoticed.
-            elif is_set_up:
-                self._set_up.append((sql, parameters))
             with self._undoing_failure() if is_setting else contextlib.nullcontext():
                 branch.lend_settings(lost)
                 with (branch.tenants.watching_listener(self._user, sql, parameters, self.event == "checkin")
