@@ -795,7 +795,7 @@ def test_a_reset_that_could_drop_a_tenant_is_refused(run, banks):
     ("SET app.actor = '7s'", True), ("SET lock_timeout = '7s'", True), ("SET LOCAL app.actor = '7s'", False),
     ("SET app.tenant = '7s'", False), ("SET app.actor = '7s', RESET app.actor", False),
     ("SET app.actor = '7s', SET app.actor TO DEFAULT", False)])
-def test_a_reset_that_keeps_a_closed_sessions_setting_is_refused(run, banks, clean_up, statements, is_inherited):
+def test_a_closed_sessions_setting_is_refused_after_a_reset(run, banks, clean_up, statements, is_inherited):
     def work(_):
         with banks.sync_b.connect():
             with banks.sync_b.begin() as second:

@@ -137,9 +137,10 @@ async def test_successor_of_a_released_proxy_can_enlist(s):
     async with make_pool() as pool, s.transaction() as early:
         async with pool.acquire() as released:
             await s.enlist(early, released)
-        async with pool.acquire() as successor, s.transaction() as t:
-            await s.move(t, successor)
-            await early.rollback()
+        with assent.outside():
+            async with pool.acquire() as successor, s.transaction() as t:
+                await s.move(t, successor)
+                await early.rollback()
     assert s.balances() == MOVED
 
 

@@ -235,9 +235,10 @@ def test_one_database_needs_no_prepare(client, a):
     assert (balances(), t.id) == ([1, 1000], "")
 
 
-def test_a_refused_enlistment_changes_nothing(client, a, b, connect):
+def test_a_refused_enlistment_leaves_the_connection_alone(client, a, b, connect):
     other = connect(BANK_A)
-    with client.transaction() as t, client.transaction() as second:
+    with (pytest.raises(assent.RolledBack, match="enlist"), client.transaction() as t, assent.outside(),
+          client.transaction() as second):
         move(t, a, b)
         for into, resource, conn in (t, "c", a), (second, "c", a), (t, "bank_a", other), (t, "no name", other):
             with pytest.raises(assent.UsageError):
@@ -246,7 +247,7 @@ def test_a_refused_enlistment_changes_nothing(client, a, b, connect):
         other.close()
         with pytest.raises(assent.UsageError, match="closed"):
             t.enlist("c", other)
-    assert balances() == MOVED
+    assert balances() == UNCHANGED
 
 
 def test_other_objects_are_refused(client):

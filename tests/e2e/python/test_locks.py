@@ -17,7 +17,7 @@ site = django_site.site
 
 
 def test_only_readers_share(client):
-    with client.transaction() as first, client.transaction() as second:
+    with client.transaction() as first, assent.outside(), client.transaction() as second:
         first.lock("prices", shared=True)
         with pytest.raises(assent.Locked):
             second.lock("prices", wait_ms=0)
@@ -74,7 +74,7 @@ def test_a_busy_or_early_lock_leaves_the_transaction_usable(client, a, b):
     t = client.transaction()
     with pytest.raises(assent.UsageError):
         t.lock("busy", wait_ms=-1)
-    with client.transaction() as owner, t:
+    with client.transaction() as owner, assent.outside(), t:
         owner.lock("busy")
         with pytest.raises(assent.Locked):
             t.lock("busy", wait_ms=0)
@@ -107,7 +107,7 @@ def test_a_kept_lock_serves_later_requests(package):
             with pytest.raises(assent.UsageError, match="released"):
                 first.watch()
             t.lock("kept")
-            with client.transaction(), client.lock("kept", wait_ms=0, shared=True) as second:
+            with client.lock("kept", wait_ms=0, shared=True) as second:
                 assert second.token == first.token
             assert not is_free(client, "kept")
         with client.lock("kept", wait_ms=60_000):
@@ -153,7 +153,7 @@ def test_the_transactions_own_lock_is_not_asked_for_again(package, wait_ms, erro
         with client.lock("own", wait_ms=wait_ms, shared=True):
             pass
         for is_shared in False, True:
-            with pytest.raises(error, match=r"Use t\.lock\(\)") as caught, client.transaction():
+            with pytest.raises(error, match=r"Use t\.lock\(\)") as caught:
                 with client.lock("own", wait_ms=wait_ms, shared=is_shared):
                     pass
             assert not caught.value.retryable

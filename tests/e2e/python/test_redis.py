@@ -132,7 +132,7 @@ def test_nothing_gets_past_the_transaction(each, r, conn):
     assert (list_keys(r), balances()[0]) == ([], 1000)
 
 
-def test_unfit_pipelines_leave_the_transaction_as_it_was(each, r):
+def test_a_fit_pipeline_makes_up_for_unfit_ones(each, r):
     with each.transaction() as t, r.pipeline() as watching:
         pipe = enlisted(t, r).rpush("mail", 1)
         t.enlist("jobs", pipe)
@@ -142,8 +142,9 @@ def test_unfit_pipelines_leave_the_transaction_as_it_was(each, r):
                 t.enlist("jobs", given)
         with pytest.raises(TypeError, match=r"pipeline\(\)"):
             t.enlist("jobs", r)
-        with each.transaction() as other, pytest.raises(assent.UsageError, match="enlisted already"):
+        with pytest.raises(assent.UsageError, match="already"), assent.outside(), each.transaction() as other:
             other.enlist("jobs", pipe)
+        t.enlist("jobs", pipe)
     assert mails(r) == ["1"]
 
 

@@ -76,9 +76,10 @@ def test_bad_options(package, options):
         package.Client(**options)
 
 
-def test_rejected_calls_leave_the_transaction_usable(each, a, b, connect):
+def test_rejected_calls_forbid_the_commit(each, a, b, connect):
     (closed := connect(BANK_A)).close()
-    with each.transaction() as t, each.transaction() as other:
+    with (pytest.raises(assent.RolledBack, match="has failed"), each.transaction() as t, assent.outside(),
+          each.transaction() as other):
         move(t, a, b)
         for kind, text, call in [
             (assent.UsageError, "1 to 63", lambda: t.enlist("bank a", connect(BANK_A))),
@@ -95,7 +96,7 @@ def test_rejected_calls_leave_the_transaction_usable(each, a, b, connect):
         ]:
             with pytest.raises(kind, match=text):
                 call()
-    assert balances() == MOVED
+    assert balances() == UNCHANGED
     for call in t.commit, lambda: t.enlist("bank_a", a), lambda: t.lock("late"), lambda: t.set_name("late"):
         with pytest.raises(assent.UsageError, match="over"):
             call()
@@ -156,7 +157,7 @@ def test_locks(each, package):
         with pytest.raises(assent.RolledBack), package.Client() as other, other.transaction() as t:
             with pytest.raises(assent.UsageError):
                 t.require(first)
-    with each.transaction() as t, each.transaction() as reader:
+    with each.transaction() as t, assent.outside(), each.transaction() as reader:
         with each.lock("job", wait_ms=60_000) as second:
             t.require(second)
         with pytest.raises(assent.Locked):
@@ -226,7 +227,8 @@ def test_it_joins_the_transaction_of_the_test(joining, a, b):
     sql(a, "UPDATE accounts SET balance = 500 WHERE id = 1")
     with joining.transaction() as t:
         move(t, a, b)
-        with pytest.raises(assent.UsageError, match="enlisted already"), joining.transaction() as other:
+        with (pytest.raises(assent.UsageError, match="enlisted already"), assent.outside(),
+              joining.transaction() as other):
             other.enlist("bank_a", a)
     for spoil in ignore_a_failure, lambda conn: sql(conn, "INSERT INTO once VALUES (1), (1)"):
         with pytest.raises(assent.RolledBack), joining.transaction() as t:

@@ -234,7 +234,7 @@ class Core(abc.ABC):
             self.find_caller = weakref.ref(self.runtime.current())
 
     def is_calling(self) -> bool:
-        """True in the thread or task that has opened the block. The tasks that it starts inherit its context."""
+        """True in the thread or task that has opened the block, but not in the tasks that it starts."""
         try:
             return self.is_open and self.find_caller() is self.runtime.current()
         except RuntimeError:  # a thread without an event loop

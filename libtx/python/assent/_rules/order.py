@@ -22,7 +22,7 @@ class CommitOrder:
         self._writers: set[str] = set()  # all that may have written
 
     def note_statement(self, resource: str, sql: str, is_postgresql: bool, has_escapes: bool | None) -> None:
-        if (statement := (resource, sql, has_escapes)) == self._latest:  # A framework and its driver both report.
+        if (statement := (resource, sql, has_escapes)) == self._latest:  # Frameworks report it twice.
             return
         self._latest = statement
         if resource not in self.locking and takes_lock(sql, is_postgresql, has_escapes):

@@ -186,9 +186,9 @@ def find_enclosing() -> Block | None:
 
 
 def note_begin(block: Block) -> None:
-    for each in () if block.is_joined else find_open_blocks():
-        if each.service_run and has_left(each):
-            each.service_run.blocks.append(block)
+    for left in () if block.is_joined else filter(has_left, find_open_blocks()):
+        if left.service_run:
+            left.service_run.blocks.append(block)
     outer = [reference for reference in _BLOCKS.get() if (each := reference()) and each.is_open]
     _BLOCKS.set((*outer, weakref.ref(block)))
     for run in RUNS.get():

@@ -33,8 +33,8 @@ _FLAGS = ("commit_on_exit", "autocommit", "closed_in_transaction", "errors_occur
           "savepoint_state")
 _OPEN_STATUSES = 1, 2, 3  # libpq's PQTRANS_ACTIVE, PQTRANS_INTRANS and PQTRANS_INERROR
 
-CANNOT_LEAVE = ("%s: the alias takes part in the open transaction, so assent.outside() cannot use it. Use another "
-                "alias for the same database")
+CANNOT_LEAVE = ("%s: the alias takes part in the open transaction, so assent.outside() cannot use it. Use "
+                "another alias for the same database")
 
 Entry = Callable[[], object]  # enters an `Atomic`
 

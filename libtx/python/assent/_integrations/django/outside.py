@@ -9,7 +9,6 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-from django.apps import apps
 from django.conf import settings
 from django.core.cache.backends.db import BaseDatabaseCache
 from django.db.backends.base.base import BaseDatabaseWrapper
@@ -28,8 +27,7 @@ COVERED: set[int] = set()  # the id() of each of Django's connections that is in
 
 
 def _writes_cache_or_session(wrapper: Any, text: str) -> bool:
-    session_class = getattr(sys.modules.get("django.contrib.sessions.base_session"), "AbstractBaseSession", ())
-    tables = [model._meta.db_table for model in apps.get_models() if issubclass(model, session_class)]
+    tables = ["django_session"]
     tables += [cache["LOCATION"] for cache in settings.CACHES.values()
                if issubclass(import_string(cache["BACKEND"]), BaseDatabaseCache)]
     return text.startswith(tuple(f"{verb} {wrapper.ops.quote_name(table)}" for table in tables
@@ -38,8 +36,9 @@ def _writes_cache_or_session(wrapper: Any, text: str) -> bool:
 
 def _refuse_write(wrapper: Any, sql: object) -> None:
     """Leave a joined request alone, which refuses every stray statement."""
-    block = find_enclosing()
-    if not block or wrapper.alias in block.gate.left_out or id(wrapper.connection) in SENTRIES or find_request():
+    if not (block := find_enclosing()) or find_request():
+        return
+    if wrapper.alias in block.gate.left_out or id(wrapper.connection) in SENTRIES:
         return
     text = read_sql(sql, wrapper.connection)
     if changes_rows(text, wrapper.vendor == "postgresql") and not _writes_cache_or_session(wrapper, text):

@@ -24,9 +24,9 @@ _PASSIVE = ("_", "fetch", "close", "nextset", "scroll", "set", "mogrify", "chara
 # A rollback could not undo most of these, so a listener must not send them while others use the session.
 _WHOLE_RESET = re.compile(
     r"\s*(\w+\s+all|select\s+(pg_advisory_unlock_all|release_all_locks)\(\))[\s;]*", re.I)
-_RESET_SHARED = ("a pool's listener has reset the settings that another open session shares in a joined request. "
-                 "Close that session first, or SET a tenant at every checkout, even an empty one. In place of "
-                 "an SQL function that sets it, use SET LOCAL in each transaction")
+_RESET_SHARED = ("a pool's listener has reset the settings that another open session shares in a joined "
+                 "request. Close that session first, or SET a tenant at every checkout, even an empty one. In "
+                 "place of an SQL function that sets it, use SET LOCAL in each transaction")
 POLL_MS = 2
 
 

@@ -213,7 +213,7 @@ def _on_begin(connection: Connection) -> None:
 def _before_statement(connection: Connection, cursor: object, statement: str, *_: object) -> None:
     if (watch := _watches.get(connection)) is not None:
         watch.bridge.before_statement(connection, statement)
-    elif (watch := _innermost.get()) is not None and not watch.is_connecting:  # A branch adopts a listener's SQL.
+    elif (watch := _innermost.get()) and not watch.is_connecting:  # A branch adopts its listeners' SQL.
         watch.bridge.before_other_statement(connection, statement)
 
 
