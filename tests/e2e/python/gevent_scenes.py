@@ -66,7 +66,7 @@ def locks_belong_to_the_greenlet(a, b):
             pass
 
     def wait_for_itself(name, outer, inner):
-        with outer(name), contextlib.suppress(assent.Deadlock):
+        with outer(name), contextlib.suppress(assent.Deadlock), assent.outside():
             take(inner, name)
             raise AssertionError("it has the lock twice")
 

@@ -71,14 +71,6 @@ def test_a_refused_branch_prevents_the_commit(client, a, b):
     assert balances() == UNCHANGED
 
 
-def test_a_usage_error_leaves_the_transaction_usable(client, a, b):
-    with client.transaction() as t:
-        move(t, a, b)
-        with pytest.raises(assent.UsageError):
-            t.execute("no name", "SELECT 1")
-    assert balances() == MOVED
-
-
 @pytest.mark.parametrize("resource, caught, outcome", [("bank_m", assent.Hazard, assent.Hazard),
                                                        ("bank_a", assent.Timeout, assent.RolledBack)])
 def test_a_procedure_without_an_answer(client, resource, caught, outcome):

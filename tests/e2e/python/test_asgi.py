@@ -615,6 +615,7 @@ def test_a_session_never_writes_to_another_sessions_tenant(run, banks, is_same):
         pay(first)
 
     choice, own = ("USE %s", "bank") if banks.is_mariadb else ("SET SESSION search_path TO %s", "public")
+    banks.sync_b.pool.dispatch.checkin.clear()  # The fixture's listener could be one that resets the tenant.
     answer = run(work)
     assert banks.balances() == (MOVED if is_same else UNCHANGED)
     assert is_same or "another one has changed that" in answer.error.text
@@ -845,6 +846,7 @@ def test_a_tenant_that_no_listener_resets_is_refused(run, banks, name, chooses, 
             if chooses:
                 second.execute(text(choice % own))
             second.execute(text("SELECT 1"))
+            second.execute(text(choice % own))
 
     choice, own = ("USE %s", "bank") if banks.is_mariadb else ("SET search_path TO %s", "public")
     banks.sync_b.pool.dispatch.checkin.clear()  # the fixture's

@@ -138,7 +138,7 @@ def handle_lock(client, name):
 async def test_locks_belong_to_the_task():
     async def wait_for_itself(name, outer, inner):
         async with outer(client, name):
-            with pytest.raises(assent.Deadlock):
+            with pytest.raises(assent.Deadlock), assent.outside():
                 async with inner(client, name):
                     pass
 

@@ -125,8 +125,8 @@ async def test_proxy_released_too_early(s):
                 await successor.execute(DEBIT)
         await transaction.commit()
         await pool.release(successor)
-        async with s.transaction() as t:
-            with pytest.raises(assent.UsageError, match="released to its pool"):
+        with pytest.raises(assent.UsageError, match="released to its pool"):
+            async with s.transaction() as t:
                 await s.enlist(t, released)
     assert s.balances() == [990, 1000]
 
@@ -151,6 +151,7 @@ async def test_refuses_a_busy_connection_and_leaves_it_usable(s):
         await s.await_lock_wait()
         with pytest.raises(assent.UsageError, match="busy"):
             await s.enlist(t)
+        await t.rollback()
     assert await statement == 1000
     await s.assert_moves()
 

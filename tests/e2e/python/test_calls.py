@@ -282,10 +282,9 @@ async def test_calls_go_on_after_a_statement_that_is_undone(client, driver, name
         for why in "nothing", "nothing|aborted":
             with pytest.raises(Exception, match=why):
                 await used.sql(conn, "SELECT nothing FROM accounts")
-        if not used.is_mariadb:  # Only the statement has failed there.
-            with pytest.raises(assent.RolledBack, match="opens no call: bank_b.*nothing"):
-                t.call("billing")
-            await used.sql(conn, "ROLLBACK TO SAVEPOINT s")
+        with pytest.raises(assent.RolledBack, match=f"opens no call: {resource}.*nothing"):
+            t.call("billing")
+        await used.sql(conn, "ROLLBACK TO SAVEPOINT s")
         if name == "asyncpg":
             with pytest.raises(Exception, match="invalid input"):
                 await conn.execute("SELECT $1::int", "no number")

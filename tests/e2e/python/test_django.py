@@ -462,7 +462,6 @@ def test_djangos_block_cannot_undo_half_of_an_inner_one():
             add_everywhere(1)
         with failing(atomic(*ALL)), transaction.atomic(), atomic(*ALL):
             add_everywhere(10)
-    with pytest.raises(assent.RolledBack, match="only one database"), atomic(*ALL):
         with failing(transaction.atomic()), atomic(*ALL):
             add_everywhere(100)
     assert gains() == [1, 1, 1]

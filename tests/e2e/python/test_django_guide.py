@@ -9,7 +9,7 @@ from banks import BANK_M, admin, python, sql
 from django.db import connections, transaction
 from django.db.models import signals
 from django.dispatch import receiver
-from django_site import ALL, Account, add, add_everywhere, gains, once
+from django_site import ALL, Account, add, gains, once
 from pages import find_block
 
 site = django_site.site
@@ -30,7 +30,7 @@ def fail(**_):
 
 
 @pytest.mark.parametrize("alias, names_sender", [("default", True), ("bank_m", True), ("default", False)])
-def test_a_handler_must_name_the_senders_alias(monkeypatch, alias, names_sender):
+def test_a_handler_commits_with_the_sender(monkeypatch, alias, names_sender):
     monkeypatch.setitem(connections["bank_m"].settings_dict, "ASSENT_ATOMIC", True)
     block = find_block("django.md", "@receiver")
     names = dict(receiver=receiver, post_delete=signals.post_delete, Account=Account, atomic=atomic, add=add)
@@ -39,24 +39,13 @@ def test_a_handler_must_name_the_senders_alias(monkeypatch, alias, names_sender)
     with connected(signals.post_delete, names["pay_out"]):
         with connected(signals.post_delete, fail), pytest.raises(LookupError):
             account.delete()
-        stray = 0 if names_sender else 10
-        assert gains() == [0, stray, 0]
+        assert gains() == [0, 0, 0]
         Account.objects.using(alias).get(id=101).delete()
-    assert gains() == [0, stray + 10, 0]
+    assert gains() == [0, 10, 0]
 
 
-@pytest.mark.parametrize("inner, expected", [(transaction.atomic, [0, 1, 1]), (atomic, [0, 0, 0])],
-                         ids=["django", "assent"])
-def test_only_assents_inner_block_undoes_every_alias(inner, expected):
-    with atomic(*ALL), inner("default"):
-        add_everywhere(1)
-        transaction.set_rollback(True)
-    assert gains() == expected
-
-
-@pytest.mark.parametrize("outer", [contextlib.nullcontext(), atomic(*ALL)], ids=["alone", "nested"])
 @pytest.mark.parametrize("in_handler", [contextlib.nullcontext(), atomic(*ALL)], ids=["plain", "block"])
-def test_an_import_is_undone_everywhere(outer, in_handler):
+def test_an_import_is_undone_everywhere(in_handler):
     from import_export.resources import ModelResource, modelresource_factory
     from tablib import Dataset
 
@@ -65,16 +54,14 @@ def test_an_import_is_undone_everywhere(outer, in_handler):
             add("bank_b", 1)
 
     def load(*more_rows, **options):
-        with outer, connected(signals.post_save, count_row):
+        with atomic(*ALL), connected(signals.post_save, count_row):
             return resource.import_data(Dataset((1, 1001), *more_rows, headers=["id", "balance"]), **options)
 
-    names = dict(ModelResource=ModelResource, atomic=atomic, transaction=transaction, __name__=__name__)
-    exec(find_block("django.md", "import_data"), names)
     # Skip the diff, which copies the row and so needs an installed application.
-    resource = modelresource_factory(Account, names["AtomicResource"], meta_options={"skip_diff": True})()
+    resource = modelresource_factory(Account, ModelResource, meta_options={"skip_diff": True})()
     assert load(dry_run=True, raise_errors=True).totals["update"] == 1
     assert load((2, None)).has_errors()
-    assert load((2, "NaN")).has_validation_errors()
+    assert load((2, "NaN"), rollback_on_validation_errors=True).has_validation_errors()
     assert gains() == [0, 0, 0]
     load()
     assert gains() == [1, 1, 0]

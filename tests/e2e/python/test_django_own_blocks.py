@@ -176,7 +176,7 @@ def test_a_retry_repeats_only_the_outer_block(jobs, alias):
 @on_both_servers
 def test_in_a_join_the_caller_decides(client, jobs, alias):
     def serve(context):
-        with client.join(context) as t:
+        with client.join(context) as t, atomic(alias) if alias == "default" else contextlib.nullcontext():
             create(alias, 101)
         return 200, "", t.vote
 

@@ -158,6 +158,7 @@ async def test_wrong_kind_of_connection(s):
             await s.enlist(t, conn)
         with contextlib.closing(sqlite3.connect(":memory:")) as unknown, pytest.raises(TypeError) as refusal:
             await s.enlist(t, unknown)
+        await done(t.rollback())
     await unfit.close(conn)
     for word in "sqlite3.Connection", "psycopg 3", "psycopg2", "asyncpg", "PyMySQL", "mysqlclient", "aiomysql":
         assert word in str(refusal.value)

@@ -76,17 +76,16 @@ def test_a_transaction_requires_the_locks_around_it(client, a, b):
 
 
 @with_drivers("asyncpg")
-async def test_a_task_requires_a_lock_only_while_it_is_held(s):
-    async def move_later():
-        await is_released.wait()
-        await s.assert_moves()
+async def test_only_the_locks_own_task_requires_it(s):
+    async def take():
+        async with s.transaction() as t:
+            await t.lock("job", wait_ms=0)
 
-    is_released = asyncio.Event()
     async with s.client.lock("job", wait_ms=None):
-        later = asyncio.create_task(move_later())
+        with pytest.raises(assent.Locked):
+            await asyncio.create_task(take())
         with pytest.raises(assent.RolledBack):
             async with s.transaction() as t:
                 await s.move(t)
                 txadmin("unlock", "job", "--yes")
-    is_released.set()
-    await later
+    await s.assert_moves()

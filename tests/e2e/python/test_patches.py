@@ -119,7 +119,7 @@ def test_a_new_option_of_httpx_is_refused(untested):
 @pytest.mark.parametrize("driver", [psycopg])
 def test_a_version_that_lacks_a_method_is_named(client, a, orm, monkeypatch):
     monkeypatch.delattr(psycopg.Connection, "tpc_begin")
-    with client.transaction() as t, pytest.raises(assent.LibraryError, match=r"psycopg 3\.\d+: .* tpc_begin"):
+    with pytest.raises(assent.LibraryError, match=r"psycopg 3\.\d+: .* tpc_begin"), client.transaction() as t:
         t.enlist("bank_a", a)
     monkeypatch.delattr(Session, "in_transaction")
     with pytest.raises(assent.LibraryError, match=r"sqlalchemy \d\.\d+: .* in_transaction"):

@@ -88,8 +88,9 @@ def test_a_pipeline_keeps_its_encoding(each, r):
         pipe = enlisted(t, connect_redis(encoding="latin-1")).set("key", "é")
         with pytest.raises(redis.DataError):
             pipe.set("key", None)
-        with pytest.raises(assent.UsageError, match="no null"):
-            t.execute("jobs", "SET", ["key", None])
+    with pytest.raises(assent.UsageError, match="no null"), each.transaction() as t:
+        enlisted(t, r)
+        t.execute("jobs", "SET", ["key", None])
     assert r.get("key") == b"\xe9"
 
 
@@ -107,7 +108,7 @@ def test_an_asynchronous_pipeline(client, r, make):
                             await pipe.execute()
                         if label == "dropped":
                             raise LookupError
-        with client.transaction() as t, pytest.raises(TypeError, match="AsyncClient"):
+        with pytest.raises(TypeError, match="AsyncClient"), client.transaction() as t:
             t.enlist("jobs", own.pipeline())
         await own.connection_pool.disconnect()
 

@@ -332,14 +332,15 @@ def test_an_earlier_transaction_forbids_it(client, fake, a, earlier):
                     t.rollback()
             else:
                 commit(client) if earlier == "committed" else commit(fake, assent.InDoubt)
-        commit(fake, assent.Deadlock)
+        with assent.outside():
+            commit(fake, assent.Deadlock)
 
     with contextlib.ExitStack() as stack:
         assert count_runs(work, assent.Deadlock) == 1
 
 
 def test_inside_a_block_and_across_threads_it_runs_once(fake):
-    with fake.transaction():
+    with fake.transaction(), assent.outside():
         assert count_runs(lambda: commit(fake, assent.Deadlock), assent.Deadlock) == 1
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         assert count_runs(lambda: pool.submit(commit, fake, assent.Deadlock).result(), assent.Deadlock) == 1

@@ -115,6 +115,7 @@ async def test_a_known_connection_of_asyncpg_is_busy(s):
         await s.await_lock_wait()
         with pytest.raises(assent.UsageError, match="busy"):
             await s.enlist(t)
+        await t.rollback()
     assert await statement == 1000
     with pytest.raises(assent.RolledBack, match="busy at the commit"):
         async with blocking_other(s), s.transaction() as t:

@@ -239,7 +239,7 @@ def test_a_listener_that_fails_commits_nothing_alone(banks, listen, place, caplo
 
 def test_the_programs_other_connection_stays_outside(banks, listen):
     def work(session):
-        with session.get_bind(Payee).begin() as other:
+        with assent.outside(), session.get_bind(Payee).begin() as other:
             other.execute(text("UPDATE accounts SET balance = 6 WHERE id = 6"))
         transfer(session)
 

@@ -92,9 +92,9 @@ def test_a_second_session_has_its_own_transaction(banks, client):
     def work(session):
         transfer(session)
         session.flush()
-        with banks.make_session() as inner, atomic(client, inner, banks.engines):
+        with assent.outside(), banks.make_session() as inner, atomic(client, inner, banks.engines):
             inner.get(Payer, 3).balance = inner.get(Payee, 3).balance = 3
-        with banks.make_session() as plain, plain.begin():
+        with assent.outside(), banks.make_session() as plain, plain.begin():
             plain.get(Payee, 4).balance = 4
 
     event.listen(banks.b, "begin", lambda connection: None)

@@ -201,8 +201,8 @@ def test_tasks_commit_and_exclude_each_other(package):
     async def main():
         async with package.AsyncClient() as client:
             await asyncio.gather(*(add(client) for _ in range(4)))
-            async with client.transaction() as t:
-                with pytest.raises(TypeError, match="asynchronous"):
+            with pytest.raises(TypeError, match="asynchronous"):
+                async with client.transaction() as t:
                     await t.enlist("bank_a", admin(BANK_A))
 
     asyncio.run(main())
@@ -281,8 +281,8 @@ async def test_every_driver(s):
 async def test_mariadb_commits_nothing_unnoticed(s):
     s.client = assent.testing.Client()
     await s.sql(EMPTY)
-    async with s.transaction() as t:
-        with pytest.raises(assent.UsageError, match="in a transaction"):
+    with pytest.raises(assent.UsageError, match="in a transaction"):
+        async with s.transaction() as t:
             t.enlist("bank_m", s.conn)
     s.conn.rollback()
     with pytest.raises(s.driver.errors, match="XAER_RMFAIL"):
@@ -295,7 +295,7 @@ async def test_mariadb_commits_nothing_unnoticed(s):
 
 def test_it_cannot_join_without_a_transaction(joining, a):
     a.autocommit = True
-    with joining.transaction() as t, pytest.raises(assent.UsageError, match="the test has begun"):
+    with pytest.raises(assent.UsageError, match="the test has begun"), joining.transaction() as t:
         t.enlist("bank_a", a)
 
 
@@ -389,6 +389,7 @@ def test_it_never_touches_a_managed_connection(fake):
         t._enlist_managed("shop", conn := object())
         with pytest.raises(assent.UsageError, match="enlisted already"):
             t._enlist_managed("billing", conn)
+        t._enlist_managed("billing", object())
     assert t.is_committed
 
 

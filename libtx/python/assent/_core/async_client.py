@@ -203,7 +203,7 @@ class AsyncClient(BaseClient):
         holder = make_holder(self._backend, _tasks())
         try:
             await holder.acquire(*arguments)
-            with holder.enclosing(self._backend):
+            with holder.enclosing(self._backend, _tasks().current()):
                 yield AsyncLock(holder)
         finally:
             await holder.release(_tasks())

@@ -135,7 +135,7 @@ class Transaction(BaseTransaction):
     def require(self, lock: Lock) -> None:
         """Commit only if this lock from `Client.lock()` is still held.
 
-        A transaction that begins inside the lock's block needs no call, unless it is in another thread.
+        A transaction that begins inside the lock's block needs no call, except in another thread or task.
         Raises `LockLost` if it is lost now. After any exception the transaction cannot commit.
         """
         with self._exclusive():
@@ -242,7 +242,7 @@ class Client(BaseClient):
         """Hold a named lock for a `with` block, which may span many transactions.
 
         Raises `Locked` if others still hold it after `wait_ms`. None has no limit, and Ctrl-C has to wait too.
-        This client's transactions that begin inside the block commit only if the lock is still held.
+        The transactions that this thread begins in the block commit only if the lock is still held.
         Inside a transaction, the lock also lasts until that ends, and its timeout limits the wait.
 
         >>> with client.lock("interest", wait_ms=5000), client.transaction() as t:
@@ -253,7 +253,7 @@ class Client(BaseClient):
         holder = make_holder(self._backend, runtime := find_runtime())
         try:
             run_now(holder.acquire(*arguments))
-            with holder.enclosing(self._backend):
+            with holder.enclosing(self._backend, runtime.current()):
                 yield Lock(holder)
         finally:
             run_now(holder.release(runtime))

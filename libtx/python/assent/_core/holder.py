@@ -21,16 +21,17 @@ class Holder(abc.ABC):
 
     token: int
     backend: object = None  # the client's, while the program is in the lock's block
+    caller: object = None  # the thread or task of that block
 
     @contextlib.contextmanager
-    def enclosing(self, backend: object) -> Iterator[None]:
-        """Make the client's transactions that begin inside require this lock."""
-        self.backend = backend
+    def enclosing(self, backend: object, caller: object) -> Iterator[None]:
+        """Make the caller's transactions require this lock. Another task's would then pass its own t.lock()."""
+        self.backend, self.caller = backend, caller
         try:
             ENCLOSING.set((*ENCLOSING.get(), self))
             yield
         finally:  # Use no token, because a framework may leave a block in another context.
-            self.backend = None
+            self.backend = self.caller = None
             ENCLOSING.set(tuple(each for each in ENCLOSING.get() if each.backend))
 
     @abc.abstractmethod

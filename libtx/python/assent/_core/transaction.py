@@ -207,7 +207,7 @@ class Core(abc.ABC):
                 self._call_parent(self.parent)
             await self._begin()
             for holder in self._enclosing_locks:
-                if holder.backend is self.backend:
+                if holder.backend is self.backend and holder.caller is self.find_caller():
                     await self._require(holder.lend_to(self.gate))
             self.expiry.start(self._expire)
             self.scope.open(is_guest=self.is_open)  # A framework has announced it, maybe in another thread.

@@ -131,7 +131,8 @@ class MariadbSentry(Sentry):
             return
         super().note_error(sql, error)
         number = read_codes(error)[1]
-        if number and number not in ABORTING_NUMBERS and not _is_expected(number, read_sql(sql, None)):
+        # Leave a branch that the server has ended to libtx, because further errors would hide the cause.
+        if number and not self._failure and not _is_expected(number, read_sql(sql, None)):
             self.gate.savepoints.note_error(
                 self.resource, f"{self.resource}: a statement has failed: {describe(error)}. To go on after an "
                 "error, return to a savepoint", read_cause(error)._replace(resource=self.resource))

@@ -40,7 +40,7 @@ def refuse_hook(hook: str,
 
 def refuse_task(task: str, remedy: str) -> None:
     """Refuse, in a joined transaction, a task that is sent at once."""
-    refuse_hook(task, f"{remedy}. To send it at once, put it into `with assent.outside():`")
+    refuse_hook(task, f"{remedy}, or use assent.outside()")
 
 
 class Connections(Protocol):

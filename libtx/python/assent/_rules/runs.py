@@ -33,6 +33,8 @@ class Block(Protocol):
 
     def is_calling(self) -> bool: ...
 
+    def is_inherited(self) -> bool: ...
+
     def is_loss(self, exception: BaseException) -> bool: ...
 
 
@@ -181,7 +183,7 @@ def has_left(block: Block) -> bool:
 
 def find_enclosing() -> Block | None:
     """Return the open transaction that the caller's work is meant for."""
-    blocks = find_open_blocks()
+    blocks = [block for block in find_open_blocks() if not block.is_inherited()]
     return blocks[-1] if blocks and not (has_left(blocks[-1]) or blocks[-1].gate.is_ending) else None
 
 
