@@ -6,7 +6,7 @@ import django_site
 import pytest
 from assent.django import atomic
 from banks import BANK_M, admin, python, sql
-from django.db import connections, transaction
+from django.db import connections
 from django.db.models import signals
 from django.dispatch import receiver
 from django_site import ALL, Account, add, gains, once
