@@ -6,6 +6,7 @@ import os
 import subprocess
 import time
 
+import assent
 import middleware
 from banks import execute, wait_for
 
@@ -102,6 +103,7 @@ def check_agent_finishes_the_branch_of_a_lost_connection(s):
 def check_slow_callers_leave_the_pool_to_others(s):
     with contextlib.ExitStack() as callers:
         for number in range(6):
+            callers.enter_context(assent.outside())
             s.vote(callers.enter_context(s.client.transaction()), number)
         assert wait_for(lambda: not execute(s.root, SESSIONS))
     s.expect_rows(*"012345")
