@@ -88,8 +88,6 @@ def test_rejected_calls_forbid_the_commit(each, a, b, connect):
             (assent.UsageError, "enlisted already", lambda: t.enlist("bank_c", a)),
             (assent.UsageError, "enlisted already", lambda: other.enlist("bank_a", a)),
             (assent.UsageError, "closed", lambda: t.enlist("bank_c", closed)),
-            (assent.UsageError, "with a connection", lambda: t.execute("bank_a", "SELECT 1")),
-            (assent.UsageError, "bank_a", lambda: t.export("bank_a")),
             (assent.UsageError, "not a transaction id", lambda: each.outcome("nonsense")),
             (TypeError, "cannot enlist", lambda: t.enlist("bank_c", object())),
             (assent.UsageError, "no branch", lambda: t.commit_last("bank_c")),
@@ -103,6 +101,18 @@ def test_rejected_calls_forbid_the_commit(each, a, b, connect):
     each.close()
     with pytest.raises(assent.UsageError, match="closed"), each.transaction():
         pass
+
+
+@pytest.mark.parametrize(("text", "call"), [
+    ("with a connection", lambda t: t.execute("bank_a", "SELECT 1")),
+    ("bank_a", lambda t: t.export("bank_a")),
+], ids=["execute", "export"])
+def test_a_direct_branch_takes_no_remote_work(each, a, b, text, call):
+    with pytest.raises(assent.RolledBack, match="has failed"), each.transaction() as t:
+        move(t, a, b)
+        with pytest.raises(assent.UsageError, match=text):
+            call(t)
+    assert balances() == UNCHANGED
 
 
 def ignore_a_failure(conn):
