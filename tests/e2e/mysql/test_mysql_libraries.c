@@ -83,7 +83,7 @@ static void assert_refused(const char *parts, const char *cause, const char *unc
     snprintf(message, sizeof message, "%s. Link with " REMEDY, cause);
     snprintf(expected, sizeof expected,
              "snapshot: TX_EINVAL bank_b: %s\nunconnected: TX_EINVAL enlist bank_b: %s\n"
-             "enlist: TX_EINVAL enlist bank_b: %s\ncommit: ok\n",
+             "enlist: TX_EINVAL enlist bank_b: %s\ncommit: rolled back: enlist bank_b: ",
              message, unconnected != NULL ? unconnected : message, message);
     assert_enlister_prints(parts, expected);
 }
