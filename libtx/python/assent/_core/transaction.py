@@ -315,7 +315,9 @@ class Core(abc.ABC):
             self._heed_blind_spots(links := self._list_links())
             self._close_dirty(links)
             if commit and self.gate.objection and self.verdict is None and not self.is_kept:
-                self.verdict = refusal or self._choose_grounds()[1].mark(RolledBack(self.gate.objection))
+                # Prefer the deadlock, because the objection may be only its cancelled statement.
+                self.verdict = (refusal or self._deadlock
+                                or self._choose_grounds()[1].mark(RolledBack(self.gate.objection)))
                 self.verdict.transaction_id = self._read_id() or None
             await self._close()
             self._heed_strays(links)
