@@ -138,7 +138,7 @@ static bool file_takes(const struct history_store *s, const struct history_file 
            joined.until_ms - joined.from_ms <= s->limits.keep_ms / FILES_PER_PERIOD;
 }
 
-/* Writes the batch at this offset, and then the file's new span. Returns 0 or errno. */
+/* Writes the batch at this offset, and then updates the span in the file's first header. Returns 0 or errno. */
 static int file_write(const struct history_store *s, struct history_span span, uint64_t offset,
                       const struct history_batch *b)
 {

@@ -19,7 +19,7 @@ enum {
 
 struct history_limits {
     uint64_t keep_ms;       /* 0: keep no history */
-    uint64_t size_bytes;    /* a quarter of the file system is a further limit */
+    uint64_t size_bytes;    /* the history also stays within a quarter of the file system */
     uint64_t reserve_bytes; /* the free space that the history leaves to the log */
 };
 

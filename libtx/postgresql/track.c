@@ -33,11 +33,6 @@ bool pg_tag_commits(const char *tag)
     return track_is(tag, "COMMIT") || track_is(tag, "PREPARE TRANSACTION");
 }
 
-bool pg_tag_begins(const char *tag)
-{
-    return track_is(tag, "BEGIN") || track_is(tag, "START TRANSACTION");
-}
-
 const char *pg_tag_ending(const char *tag, enum pg_block status)
 {
     if (track_is(tag, "ROLLBACK"))
@@ -103,7 +98,7 @@ static void track_note_later(struct pg_track *t, const char *tag, bool begins)
 
 void pg_track_command(struct pg_track *t, const char *tag)
 {
-    bool begins = pg_tag_begins(tag);
+    bool begins = track_is(tag, "BEGIN") || track_is(tag, "START TRANSACTION");
 
     if (*tag == '\0')
         return;

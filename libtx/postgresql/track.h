@@ -41,8 +41,6 @@ struct pg_track {
 bool pg_tag_writes(const char *tag);
 /* Returns whether the tag is that of COMMIT or PREPARE TRANSACTION. */
 bool pg_tag_commits(const char *tag);
-/* Returns whether the tag is that of BEGIN or START TRANSACTION. */
-bool pg_tag_begins(const char *tag);
 /* Returns a static copy of the tag if its command may have ended the transaction, or NULL. `status` is the one
  * that followed the command. Only BLOCK_OPEN shows that a ROLLBACK has returned to a savepoint. */
 const char *pg_tag_ending(const char *tag, enum pg_block status);

@@ -32,7 +32,7 @@ const canReuse = (own: Slot | undefined, isLocal: boolean) => own && (own.isLoca
 const quote = (text: Slot['value']) => (text == null ? 'NULL' : `E'${text.replace(/['\\]/g, '$&$&')}'`);
 
 /**
- * Whether the connection must get the slot's value. A parameter that does not exist, or that the user may not set, never does.
+ * Returns whether the slot's value must be set on the connection. It skips a parameter that does not exist, or that the user may not set.
  * A session of MariaDB or MySQL cannot return to having no database, so it then keeps its current one, as in a pool.
  */
 function needsWrite({ name, shown }: Setting, { value }: Slot): boolean {
