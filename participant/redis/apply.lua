@@ -52,9 +52,15 @@ local function run_script(command)
   return compile(command[2])(g.KEYS, g.ARGV, api, api, setmetatable(g, {__index = _G}))
 end
 
+local function exists(key)
+  return redis.call('TYPE', key).ok ~= 'none'
+end
+
 -- Returns the command's error, or nil.
 local function run(command)
-  if command[1] ~= 'EVAL' then
+  if command[1] == 'RESERVE' then
+    return exists(command[2]) and 'another client has created the key since the vote' or nil
+  elseif command[1] ~= 'EVAL' then
     return error_of(redis.pcall(unpack(command)))
   end
   local ok, reply = pcall(run_script, command)
@@ -84,7 +90,7 @@ end
 local function find_forbidden(commands)
   local checked = {}
   for i, command in ipairs(commands) do
-    if not redis.acl_check_cmd(unpack(command)) then
+    if not redis.acl_check_cmd(command[1] == 'RESERVE' and 'TYPE' or command[1], unpack(command, 2)) then
       return describe(i, command, "the ACL of the agent's user forbids it; change that with ACL SETUSER")
     elseif command[1] == 'EVAL' and not checked[command[2]] then
       checked[command[2]] = true

@@ -102,6 +102,25 @@ static void redis_answer_exec(struct redis_branch *b, const char *error)
     b->exec.done(b->exec.arg, &rows, error != NULL);
 }
 
+static bool redis_expects_another_server(const struct redis_branch *b)
+{
+    const char *expected = b->commands.run_id, *found = b->rm->run_id;
+
+    return *expected != '\0' && *found != '\0' && strcmp(expected, found) != 0;
+}
+
+/* Ends the branch, because it has collected the statement's commands already. */
+static void redis_refuse_server(struct redis_branch *b)
+{
+    const struct wire_rows rows = {
+        .code = TX_EREFUSED,
+        .text = "the program's Redis client leads to another server than the resource, so its workers would "
+                "never get the job; connect both to the same server",
+        .cause = WIRE_CAUSE_REFUSED};
+
+    b->exec.done(b->exec.arg, &rows, true);
+}
+
 static void redis_vote_early(struct redis_branch *b);
 
 static void redis_collected(void *arg, const redisReply *none, const char *error)
@@ -111,11 +130,14 @@ static void redis_collected(void *arg, const redisReply *none, const char *error
     (void)none;
     if (error == NULL && b->began_ms == 0)
         b->began_ms = b->rm->server_time_ms;
-    if (error == NULL && b->exec.votes && !b->is_abandoned) {
+    if (error == NULL && redis_expects_another_server(b)) {
+        redis_refuse_server(b);
+    } else if (error == NULL && b->exec.votes && !b->is_abandoned) {
         redis_vote_early(b);
         return;
+    } else {
+        redis_answer_exec(b, error);
     }
-    redis_answer_exec(b, error);
     redis_branch_release(b);
 }
 

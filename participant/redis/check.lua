@@ -9,7 +9,7 @@ local keep, new_id, predecessor = tonumber(ARGV[1]), ARGV[2], ARGV[3]
 local is_promoted = string.find(predecessor, '[^0]') and predecessor ~= redis.call('HGET', META, 'predecessor')
 if server == '' or is_promoted then
   server = new_id
-  redis.call('HSET', META, 'format', meta[1] or FORMAT, 'server', server, 'predecessor', predecessor)
+  redis.call('HSET', META, 'format', format, 'server', server, 'predecessor', predecessor)
 end
 redis.set_repl(redis.REPL_REPLICA)
 redis.call('HDEL', META, 'server')

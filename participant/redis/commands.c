@@ -1,8 +1,9 @@
 /* commands: checks a statement against the commands that a branch may contain, and encodes it.
  *
- * None of them needs an existing key, or moves data between keys. So a key that expires or is consumed after
- * the vote cannot make one fail, and prepare.lua can rehearse it without the key's data. A script
- * has no such limits, which is why the operator must allow it. */
+ * No write needs an existing key, or moves data between keys. So a key that expires or is consumed after the
+ * vote cannot make one fail, and prepare.lua can rehearse it without the key's data. A script has no such
+ * limits, which is why the operator must allow it. EXISTS and RESERVE let the vote check what a script needs.
+ */
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,7 +14,7 @@
 #include "participant/redis/driver.h"
 
 enum { ANY = REDIS_ARGUMENT_LIMIT };
-enum redis_keys { KEY_FIRST, KEYS_NONE, KEYS_ALL, KEYS_IN_PAIRS, KEYS_COUNTED };
+enum redis_keys { KEY_FIRST, KEY_CHECKED, KEYS_NONE, KEYS_ALL, KEYS_IN_PAIRS, KEYS_COUNTED };
 
 static const struct redis_command {
     const char *name;
@@ -68,6 +69,8 @@ static const struct redis_command {
     {"UNLINK", 1, ANY, 1, KEYS_ALL},
     {"PUBLISH", 2, 2, 1, KEYS_NONE},
     {"EVAL", 2, ANY, 1, KEYS_COUNTED},
+    {"EXISTS", 1, 1, 1, KEY_CHECKED},
+    {"RESERVE", 1, 1, 1, KEY_CHECKED},
 };
 
 static const struct redis_command *redis_find_command(const char *name)
@@ -81,8 +84,10 @@ static const struct redis_command *redis_find_command(const char *name)
 
 void redis_name_commands(char *out, size_t size)
 {
-    for (size_t i = 0, n = 0; i < sizeof redis_commands / sizeof *redis_commands && n < size; i++)
-        n += (size_t)snprintf(out + n, size - n, "%s ", redis_commands[i].name);
+    for (size_t i = 0, n = 0; i < sizeof redis_commands / sizeof *redis_commands && n < size; i++) {
+        if (redis_commands[i].keys != KEY_CHECKED)
+            n += (size_t)snprintf(out + n, size - n, "%s ", redis_commands[i].name);
+    }
 }
 
 static int redis_check_arity(const struct redis_command *c, int n, struct tx_error *e)
@@ -214,8 +219,8 @@ static int redis_put_arguments(struct redis_words *w, const struct redis_command
     int rc = TX_OK;
 
     for (int i = 0; rc == TX_OK && i < s->n_values; i++) {
-        bool is_key =
-            c->keys == KEYS_ALL || (c->keys == KEY_FIRST && i == 0) || (c->keys == KEYS_IN_PAIRS && i % 2 == 0);
+        bool is_key = c->keys == KEYS_ALL || c->keys == KEY_CHECKED || (c->keys == KEY_FIRST && i == 0) ||
+                      (c->keys == KEYS_IN_PAIRS && i % 2 == 0);
 
         rc = redis_put_argument(w, c, s, i, is_key, e);
     }
@@ -252,12 +257,16 @@ static int redis_put_command(struct redis_commands *to, const struct redis_setti
     return rc;
 }
 
-/* A client names the database that it expects, because a job in another one would never reach its worker. */
-static int redis_check_select(const struct rm_statement *s, unsigned db, struct tx_error *e)
+/* A client names the database and the server that it expects, because a job in another one would never reach
+ * its worker. */
+static int redis_check_select(struct redis_commands *to, const struct rm_statement *s, unsigned db,
+                              struct tx_error *e)
 {
     char digits[16];
-    const char *value = s->n_values == 1 && s->values[0] != NULL ? s->values[0] : "";
+    const char *value = s->n_values >= 1 && s->values[0] != NULL ? s->values[0] : "";
 
+    if (s->n_values >= 2 && s->values[1] != NULL)
+        snprintf(to->run_id, sizeof to->run_id, "%s", s->values[1]);
     snprintf(digits, sizeof digits, "%u", db);
     if (strcmp(value, digits) == 0)
         return TX_OK;
@@ -287,7 +296,7 @@ static int redis_put_pipeline(struct redis_commands *to, const struct redis_sett
                                     .values = s->values + i + 2,
                                     .types = s->types != NULL ? s->types + i + 2 : NULL};
         if (strcasecmp(one.text, "SELECT") == 0)
-            rc = redis_check_select(&one, settings->db, e);
+            rc = redis_check_select(to, &one, settings->db, e);
         else
             rc = redis_put_command(to, settings, &one, e);
         i += (int)n_words + 1;
@@ -298,6 +307,7 @@ static int redis_put_pipeline(struct redis_commands *to, const struct redis_sett
 int redis_put_statement(struct redis_commands *to, const struct redis_settings *settings,
                         const struct rm_statement *s, struct tx_error *e)
 {
+    *to->run_id = '\0';
     if (strcasecmp(s->text, "PIPELINE") == 0)
         return redis_put_pipeline(to, settings, s, e);
     return redis_put_command(to, settings, s, e);

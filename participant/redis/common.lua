@@ -1,13 +1,15 @@
 -- common: the start of every script. Times are the server's, in ms. The keys are assent:RESOURCE:NAME.
-local META = KEYS[1]     -- hash: format; cutoff, the time of the newest deleted receipt; script:DIGEST; see check.lua
+local META = KEYS[1]     -- hash: format; cutoff, the time of the newest deleted receipt; script:DIGEST; see check.lua;
+                         -- and reserved:KEY -> the gid of the prepared branch that has reserved the key
 local PREPARED = KEYS[2] -- hash: gid -> time
 local COMMANDS = KEYS[3] -- hash: gid -> an array of commands, each an array of words, in MessagePack
 local RECEIPTS = KEYS[4] -- hash: gid -> "TIME STATE [TEXT]"
 local EXPIRY = KEYS[5]   -- list: the gids of the receipts, oldest first
-local FORMAT, FORMAT_WITH_SCRIPTS = '1', '2' -- the first branch with a script raises it
+local FORMAT, FORMAT_WITH_SCRIPTS, FORMAT_WITH_RESERVE = 1, 2, 3 -- the first branch that needs a later one raises it
 
 local meta = redis.call('HMGET', META, 'format', 'cutoff', 'server')
-if meta[1] and meta[1] ~= FORMAT and meta[1] ~= FORMAT_WITH_SCRIPTS then
+local format = tonumber(meta[1] or FORMAT)
+if not format or format > FORMAT_WITH_RESERVE then
   return redis.error_reply('ERR ' .. META .. ' has format ' .. meta[1] .. '; upgrade this agent')
 end
 local cutoff, server = tonumber(meta[2]) or 0, meta[3] or ''

@@ -44,6 +44,7 @@ enum {
     REDIS_RESOURCE_BYTES_LIMIT = 256 << 20, /* all running branches of a resource */
     REDIS_BRANCH_SCRIPT_LIMIT = 64,         /* different scripts */
     REDIS_DIGEST_SIZE = 65,                 /* a SHA-256 in hex */
+    REDIS_ID_SIZE = 41,                     /* an id of the server's own, in hex */
     REDIS_TOKEN_SIZE = 11,                  /* a random id as text */
 };
 
@@ -116,7 +117,8 @@ struct redis_rm {
     /* Results of the last check */
     char server[REDIS_TOKEN_SIZE]; /* names this copy of the data; see check.lua */
     uint64_t server_time_ms;
-    char predecessor[41]; /* the replication id of the primary that the server once followed */
+    char run_id[REDIS_ID_SIZE];      /* names the server's process */
+    char predecessor[REDIS_ID_SIZE]; /* the replication id of the primary that the server once followed */
     bool lacks_log; /* the append-only file is switched off, or its first version is still being written */
 
     struct redis_one_phase last_one_phase;
@@ -224,18 +226,20 @@ void redis_make_token(char out[REDIS_TOKEN_SIZE]);
 struct redis_commands {
     struct redis_words words; /* in the form that prepare.lua takes */
     unsigned n;
-    struct buf digests; /* one for each source that `words` contains, in REDIS_DIGEST_SIZE bytes */
+    struct buf digests;         /* one for each source that `words` contains, in REDIS_DIGEST_SIZE bytes */
+    char run_id[REDIS_ID_SIZE]; /* the server that the latest statement expects; "": it names none */
 };
 
 /* Appends the statement's commands. The statement PIPELINE has any number of commands as its values, each as
  * the number of its words and then the words. Among them, SELECT only checks that it names the resource's `db`.
+ * Its optional second argument goes to `run_id`.
  *
  * TX_EREFUSED: a branch cannot contain it; TX_ENOMEM. After an error the caller must remove what was appended.
  */
 int redis_put_statement(struct redis_commands *to, const struct redis_settings *settings,
                         const struct rm_statement *s, struct tx_error *e);
 
-/* Writes the names of all commands, each followed by a blank. */
+/* Writes the names of all commands that write, each followed by a blank. */
 void redis_name_commands(char *out, size_t size);
 
 /* allowed.c. TX_EREFUSED: scripts_file cannot be read, or has a wrong line. */

@@ -6,6 +6,14 @@
 local action, gid, began = ARGV[1], ARGV[2], tonumber(ARGV[3])
 local state, text = look_up(gid)
 
+local function free_reserved_keys(commands)
+  for _, command in ipairs(commands) do
+    if command[1] == 'RESERVE' then
+      redis.call('HDEL', META, 'reserved:' .. command[2])
+    end
+  end
+end
+
 if state == 'prepared' and action == 'commit' then
   local packed = redis.call('HGET', COMMANDS, gid)
   if not packed then
@@ -14,8 +22,14 @@ if state == 'prepared' and action == 'commit' then
   end
   local commands = cmsgpack.unpack(packed)
   text = find_forbidden(commands)
-  return text and {'forbidden', text} or apply(gid, commands)
+  if text then
+    return {'forbidden', text}
+  end
+  free_reserved_keys(commands)
+  return apply(gid, commands)
 elseif state == 'prepared' and action == 'rollback' then
+  local packed = format >= FORMAT_WITH_RESERVE and redis.call('HGET', COMMANDS, gid)
+  free_reserved_keys(packed and cmsgpack.unpack(packed) or {})
   state = 'aborted'
   write_receipt(gid, state)
 elseif state == 'unknown' and action ~= 'commit' and not (began and began <= cutoff) then

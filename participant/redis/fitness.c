@@ -205,6 +205,7 @@ static void redis_info_checked(void *arg, const redisReply *reply, const char *e
         redis_replicas_discover(rm, info);
     rm->lacks_log = is_off || (rm->lacks_log && (redis_info_is(info, "aof_rewrite_in_progress", "1") ||
                                                  redis_info_is(info, "aof_rewrite_scheduled", "1")));
+    redis_info_field(info, "run_id", rm->run_id, sizeof rm->run_id);
     redis_info_field(info, "master_replid2", rm->predecessor, sizeof rm->predecessor);
     if (!redis_check_setting(rm, "appendonly", appendonly, "yes", REDIS_CRASH_DANGER) ||
         !redis_check_setting(rm, "maxmemory-policy",

@@ -7,6 +7,7 @@ local action, gid, began, only_server = ARGV[1], ARGV[2], tonumber(ARGV[3]), ARG
 local SHRINKS = {LREM = 1, LTRIM = 1, SREM = 1, HDEL = 1, ZREM = 1, ZREMRANGEBYSCORE = 1, ZREMRANGEBYRANK = 1,
                  ZREMRANGEBYLEX = 1}
 local NUMBER_SIZE = 5120 -- Redis reads no longer text as a number
+local CHECKS = {EXISTS = 1, RESERVE = 1}
 local FILLER = 'assent:filler'
 local FILL = {list = {'RPUSH', FILLER}, set = {'SADD', FILLER}, hash = {'HSET', FILLER, ''},
               zset = {'ZADD', 0, FILLER}}
@@ -55,7 +56,7 @@ end
 -- Makes the command's stand-in, with the field, score or expiry on which the command depends.
 local function copy_operands(command)
   local name, key = command[1], command[2]
-  if name == 'PUBLISH' or name == 'EVAL' or KEY_STEP[name] then
+  if name == 'PUBLISH' or name == 'EVAL' or KEY_STEP[name] or CHECKS[name] then
     return
   end
   local s = get_stand_in(key)
@@ -93,7 +94,7 @@ local function rehearse(command)
     if action == 'commit' or redis.call('HEXISTS', META, 'script:' .. command[2]) == 0 then
       compile(command[2])
     end
-  elseif name ~= 'PUBLISH' then
+  elseif name ~= 'PUBLISH' and not CHECKS[name] then
     local stand_in = stand_ins[command[2]].name
     local kind = SHRINKS[name] and scratch('TYPE', stand_in).ok
     scratch(name, stand_in, unpack(command, 3))
@@ -121,6 +122,29 @@ local function find_failure(commands)
   return not ok and describe(at, commands[at], error_of(problem) or tostring(problem))
 end
 
+local function is_taken(key)
+  local owner = redis.call('HGET', META, 'reserved:' .. key)
+  return exists(key) or owner and look_up(owner) == 'prepared'
+end
+
+-- Returns the refusal for the first EXISTS or RESERVE that fails. These see the keys as they are before the branch.
+local function check_keys(commands)
+  for i, command in ipairs(commands) do
+    if command[1] == 'EXISTS' and not exists(command[2]) then
+      return {'refused', describe(i, command, 'the key does not exist')}
+    elseif command[1] == 'RESERVE' and is_taken(command[2]) then
+      return {'refused', describe(i, command, 'another client has taken the key; retry the transaction'), 'temporary'}
+    end
+  end
+end
+
+local function raise_format(needed)
+  if format < needed then
+    format = needed
+    redis.call('HSET', META, 'format', format)
+  end
+end
+
 local state, text = look_up(gid)
 if state ~= 'unknown' then
   return {state, text}
@@ -142,16 +166,24 @@ while i <= #ARGV do
   i = i + n + 1
 end
 local problem = find_forbidden(commands) or find_failure(commands)
-if problem then
-  return {'refused', problem}
+local refusal = problem and {'refused', problem} or check_keys(commands)
+if refusal then
+  return refusal
 elseif action == 'commit' then
   now = math.max(now, began)
   return apply(gid, commands)
 end
 -- Sources are large and few, so they stay, and the server logs each only once.
 for digest, source in pairs(sources) do
-  if meta[1] ~= FORMAT_WITH_SCRIPTS or redis.call('HEXISTS', META, 'script:' .. digest) == 0 then
-    redis.call('HSET', META, 'format', FORMAT_WITH_SCRIPTS, 'script:' .. digest, source)
+  raise_format(FORMAT_WITH_SCRIPTS)
+  if redis.call('HEXISTS', META, 'script:' .. digest) == 0 then
+    redis.call('HSET', META, 'script:' .. digest, source)
+  end
+end
+for _, command in ipairs(commands) do
+  if command[1] == 'RESERVE' then
+    raise_format(FORMAT_WITH_RESERVE)
+    redis.call('HSET', META, 'reserved:' .. command[2], gid)
   end
 end
 redis.call('HSET', COMMANDS, gid, cmsgpack.pack(commands))

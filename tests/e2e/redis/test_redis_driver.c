@@ -405,7 +405,7 @@ TEST(test_lists_have_pages_and_keep_groups_and_resources_apart)
 TEST(test_an_unknown_format_is_left_alone)
 {
     prepare(gid(1), "INCR n");
-    world_redis_do(server, "HSET assent:jobs:meta format 3");
+    world_redis_do(server, "HSET assent:jobs:meta format 4");
     assert_int_equal(commit(&jobs, gid(1)), RM_UNKNOWN);
     await_down(&jobs, "upgrade this agent");
     expect_reply(server, "EXISTS n", "0");
