@@ -30,7 +30,8 @@ extern "C" {
  * deadlock, …), the branch votes no, even where MariaDB itself would continue. But if the server refused a
  * statement before it began (syntax error, missing table, missing privilege), the library sees that only until
  * the connection's next statement.
- * Writes to a table without transactions (MyISAM, Aria) stay, whatever the outcome.
+ * Writes to a table without transactions (MyISAM, Aria) stay, whatever the outcome. If the server says so at a
+ * rollback, the result is TX_EHEURISTIC.
  *
  * Inside the branch, the server refuses COMMIT, ROLLBACK, BEGIN and every statement that commits implicitly,
  * and the branch continues. A refused ROLLBACK forbids the commit. SAVEPOINT and ROLLBACK TO are allowed,

@@ -21,7 +21,8 @@ extern "C" {
  *
  * The caller keeps the connection and uses it as usual, with two exceptions: it leaves COMMIT and ROLLBACK
  * to txn_commit() and txn_rollback(), and does not close the connection before one of them has returned.
- * ROLLBACK TO a savepoint is allowed.
+ * ROLLBACK TO a savepoint is allowed. It forbids the commit if a remote write, job or call has followed the
+ * latest savepoint, because it cannot undo those.
  *
  * If the application or a connection pool ends the branch anyway, txn_commit() and txn_rollback() notice this.
  * They leave alone whatever the connection is used for by then, and return TX_EROLLBACK if the branch was

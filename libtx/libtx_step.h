@@ -167,8 +167,10 @@ TX_API void tx_conn_note_write(tx_conn *conn);
  * branch. `sql` is the whole text, or NULL if it is unknown. The vote then notices a ROLLBACK that a procedure
  * hides. With TX_ANNOUNCES the branch counts as empty until the first call. An INSERT, UPDATE, DELETE or
  * REPLACE in that call may make it a writer, even if no row changes. That saves most of the server's work.
- * A PostgreSQL branch needs this call only with TXN_ANNOUNCED. It may get a script for after its BEGIN; report
- * none of that script's results.
+ * With TXN_ANNOUNCED, a PostgreSQL branch may get a script for after its BEGIN; report none of that script's
+ * results. Without that flag the result is NULL, and it suffices to pass the statements that have one of the
+ * words SET, RESET, set_config, NOTIFY and pg_notify. PostgreSQL keeps a SET once the branch is prepared, so
+ * the library closes such a connection unless the transaction commits.
  *
  * Returns NULL, or a statement that is valid until the next call, commit or rollback. Execute that first,
  * discard its result, and call again. It may run during txn_start_exec(), a lock's steps or another enlist. */

@@ -71,6 +71,19 @@ static bool mariadb_cannot_stray(const struct mariadb_branch *m)
     return m->refuses_writes || m->is_announced;
 }
 
+/* Whether a rollback may leave a write behind. */
+static bool mariadb_may_keep_write(const struct txn_branch *b)
+{
+    const struct mariadb_branch *m = b->link;
+
+    return !mariadb_cannot_write(b) && (m->has_statement || !m->is_announced) && !m->facts.is_kept;
+}
+
+static enum mariadb_sql mariadb_roll_back(const struct txn_branch *b)
+{
+    return mariadb_may_keep_write(b) ? SQL_NOTE_AND_ROLLBACK : SQL_END_AND_ROLLBACK;
+}
+
 static enum mariadb_sql mariadb_ask_counts(struct mariadb_branch *m)
 {
     m->question = QUESTION_COUNTS;
@@ -162,7 +175,7 @@ static enum mariadb_sql mariadb_start_rollback(struct txn_branch *b)
     if (m->rolled_back)
         return SQL_NONE;
     if (!m->has_reconnected)
-        return SQL_END_AND_ROLLBACK;
+        return mariadb_roll_back(b);
     m->question = QUESTION_ENDING;
     return SQL_ASK;
 }
@@ -321,7 +334,7 @@ static enum mariadb_sql mariadb_sql_after_error(const struct txn_branch *b, unsi
     if (b->op != OP_COMMIT && b->op != OP_ROLLBACK)
         return SQL_NONE;
     if (tries == 0)
-        return SQL_END_AND_ROLLBACK;
+        return mariadb_roll_back(b);
     if (tries == 1)
         return SQL_XA_ROLLBACK;
     if (tries == 2 && b->op == OP_ROLLBACK && (error == MARIADB_NOTA || mariadb_is_elsewhere(m, error)))
@@ -389,6 +402,28 @@ static enum mariadb_sql mariadb_continue_ending(struct mariadb_branch *m, struct
     return SQL_CLEAN_UP;
 }
 
+/* Returns the statement that follows a successful one. */
+static enum mariadb_sql mariadb_sql_after_success(const struct txn_branch *b)
+{
+    struct mariadb_branch *m = b->link;
+    bool has_rolled_back = b->op == OP_ROLLBACK ||
+                           (b->op == OP_ROLLBACK_PREPARED && !m->facts.dialect->detaches) ||
+                           (b->op == OP_COMMIT && m->tries > 0);
+
+    if (!has_rolled_back || !mariadb_may_keep_write(b))
+        return SQL_NONE;
+    m->question = QUESTION_UNDO;
+    return SQL_CHECK_UNDO;
+}
+
+/* Takes the reply to SQL_CHECK_UNDO. The rollback has succeeded, whatever that says. */
+static enum mariadb_sql mariadb_continue_undo(struct mariadb_branch *m, struct mariadb_reply *r)
+{
+    m->has_kept_write = r->error == MARIADB_KEPT_WRITE || r->error == MARIADB_WRONG_SETTING;
+    r->error = 0;
+    return SQL_NONE;
+}
+
 enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_branch *m = b->link;
@@ -397,6 +432,8 @@ enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_re
     m->has_missed_receipt |= r->error == MARIADB_NULL_KEY;
     if (m->question == QUESTION_ROLLBACKS)
         return mariadb_continue_compare(b, r);
+    if (m->question == QUESTION_UNDO)
+        return mariadb_continue_undo(m, r);
     if (m->question == QUESTION_ENDING || m->question == QUESTION_CLEAN_UP)
         return mariadb_continue_ending(m, r);
     if (b->op == OP_COMMIT_READ_ONLY || b->op == OP_HOLD || b->op == OP_PREPARE || b->op == OP_COMMIT)
@@ -410,7 +447,9 @@ enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_re
         if (r->error == 0)
             return b->op == OP_HOLD ? SQL_HOLD : SQL_PREPARE;
     }
-    if (r->error == 0 || r->error == MARIADB_ENDED || mariadb_is_lost(r->error))
+    if (r->error == 0)
+        return mariadb_sql_after_success(b);
+    if (r->error == MARIADB_ENDED || mariadb_is_lost(r->error))
         return SQL_NONE;
     next = mariadb_sql_after_error(b, r->error);
     m->tries += next != SQL_NONE;
@@ -525,6 +564,8 @@ bool mariadb_branch_finish(struct txn_branch *b, struct mariadb_reply *r)
             mariadb_voted(b);
     }
     mariadb_explain_answer(b, r);
+    if (m->has_kept_write)
+        err_set(&b->cause, TX_EHEURISTIC, "%s: " MARIADB_NOT_UNDONE_TEXT, b->resource);
     return b->answer == ANSWER_LOST || (holds_branch && b->answer == ANSWER_NO);
 }
 

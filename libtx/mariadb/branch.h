@@ -24,6 +24,8 @@
  *   the session, because the agent can do nothing while it exists.
  * - An error does not prove that XA COMMIT did nothing: somebody may have killed the query just after the
  *   commit. So libtx rolls the branch back or looks for its receipt.
+ * - A rollback cannot undo a write to a table without transactions. The server then only warns, so libtx asks
+ *   for that warning, and reports a heuristic outcome. A branch that detaches gets none once it is prepared.
  * - Before a branch votes, its session must show that it is still in the branch.
  */
 #ifndef ASSENT_LIBTX_MARIADB_BRANCH_H
@@ -41,6 +43,7 @@ enum mariadb_question {
     QUESTION_ROLLBACKS, /* whether stored code has tried a ROLLBACK */
     QUESTION_FLUSH,     /* whether somebody has reset the counters */
     QUESTION_CHECK,     /* whether the counters allow the SQL_HOLD or SQL_PREPARE that follows */
+    QUESTION_UNDO,      /* whether the rollback has undone everything */
     QUESTION_ENDING,    /* how the branch ended, after its session has left it */
     QUESTION_CLEAN_UP,  /* nothing: it follows that answer, which `failure` keeps */
 };
@@ -52,6 +55,7 @@ struct mariadb_branch {
     unsigned tries;               /* further statements that this operation tried after the first one failed */
     bool rolled_back;             /* a vote or a failed commit has rolled the branch back */
     bool has_missed_receipt;      /* its INSERT has found the key null */
+    bool has_kept_write;          /* QUESTION_UNDO has found one */
     bool has_committed;           /* QUESTION_READER has done so */
     struct mariadb_reply failure; /* the reply to the operation's first try */
     /* Hints that a driver may set before an operation */

@@ -14,7 +14,7 @@ int mariadb_sql_write_ending(const struct mariadb_facts *f, enum mariadb_sql whi
 {
     switch (which) {
     case SQL_END_AND_ROLLBACK:
-        return snprintf(to, size, "XA END %s; XA ROLLBACK %s", f->xid, f->xid);
+        return snprintf(to, size, END_AND_ROLLBACK, f->xid, f->xid);
     case SQL_END_AND_COMMIT:
         return snprintf(to, size, "XA END %s; XA COMMIT %s ONE PHASE", f->xid, f->xid);
     case SQL_END:

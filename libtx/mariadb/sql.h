@@ -45,6 +45,12 @@ enum mariadb_sql {
     SQL_COMMIT,
     SQL_END_AND_COMMIT,
     SQL_END_AND_ROLLBACK,
+    /* The same, but it first stores the session's last warning. A deadlock's victim has got MARIADB_NOT_UNDONE
+     * with its failed statement, and XA END erases that. */
+    SQL_NOTE_AND_ROLLBACK,
+    /* Follows a rollback, and fails if that or the stored warning is MARIADB_NOT_UNDONE: with
+     * MARIADB_KEPT_WRITE, or without compound statements with MARIADB_WRONG_SETTING. */
+    SQL_CHECK_UNDO,
     SQL_XA_COMMIT,
     SQL_XA_ROLLBACK,
     SQL_CLEAN_UP, /* a ROLLBACK without XA */

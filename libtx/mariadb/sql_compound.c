@@ -43,6 +43,8 @@
 /* Fails with an error of libtx's own. Takes its number. */
 #define FAIL(text) "SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = %d, MESSAGE_TEXT = '" text "'; "
 
+#define NOTE_CONDITION COUNT_CONDITIONS "IF " CONDITIONS " > 0 THEN " STORE_LAST_CONDITION "END IF; "
+
 /* Selects the columns as one text of digits, hexadecimal digits and commas. The session's character set for
  * results may be one in which even these are not ASCII, and its sql_select_limit may be 0. Without the alias,
  * the column's name would contain the branch's key, and drivers cache a parser for each name. */
@@ -189,6 +191,16 @@ static int mariadb_sql_commit(const struct mariadb_facts *f, char *to, size_t si
     return n + snprintf(to + n, size - (size_t)n, "; END IF");
 }
 
+/* A statement without tables leaves older warnings in place, so their number alone proves nothing. The failure
+ * clears them, so that a later branch does not find this one. */
+static int mariadb_sql_check_undo(char *to, size_t size)
+{
+    return snprintf(to, size,
+                    "IF " HAS_STORED_CONDITION " IS NOT TRUE THEN " NOTE_CONDITION
+                    "END IF; IF " HAS_STORED_CONDITION " THEN SET " CONDITIONS " = 0; " FAIL("kept") "END IF",
+                    MARIADB_NOT_UNDONE, MARIADB_NOT_UNDONE, MARIADB_KEPT_WRITE);
+}
+
 static int mariadb_sql_parts(const struct mariadb_facts *f, enum mariadb_sql which, char *to, size_t size)
 {
     switch (which) {
@@ -207,6 +219,10 @@ static int mariadb_sql_parts(const struct mariadb_facts *f, enum mariadb_sql whi
         return mariadb_sql_prepare(f, to, size);
     case SQL_COMMIT:
         return mariadb_sql_commit(f, to, size);
+    case SQL_NOTE_AND_ROLLBACK:
+        return snprintf(to, size, NOTE_CONDITION END_AND_ROLLBACK, f->xid, f->xid);
+    case SQL_CHECK_UNDO:
+        return mariadb_sql_check_undo(to, size);
     default:
         return mariadb_sql_write_ending(f, which, to, size);
     }
@@ -226,16 +242,18 @@ static int mariadb_sql_limit_idling(const struct mariadb_facts *f, enum mariadb_
 
 /* Writes a compound statement. If the driver may reconnect, a statement that ends the branch first checks the
  * session, for two reasons. A repeated commit finds no branch, and that would look like a refusal. And XA
- * COMMIT from another session can answer OK without committing. SQL_END_AND_ROLLBACK needs no check, because XA
- * END works only in the branch's own session. */
+ * COMMIT from another session can answer OK without committing. A rollback that begins with XA END needs no
+ * check, because that works only in the branch's own session. */
 static void mariadb_sql_compound(const struct mariadb_facts *f, enum mariadb_sql which,
                                  char sql[MARIADB_SQL_SIZE])
 {
     bool begins =
         which == SQL_BEGIN || which == SQL_LEARN || which == SQL_BEGIN_KNOWN || which == SQL_BEGIN_WRITER;
+    bool rolls_back =
+        which == SQL_END_AND_ROLLBACK || which == SQL_NOTE_AND_ROLLBACK || which == SQL_CHECK_UNDO;
     int n = snprintf(sql, MARIADB_SQL_SIZE, "BEGIN NOT ATOMIC ");
 
-    if (f->may_reconnect && !begins && which != SQL_END_AND_ROLLBACK)
+    if (f->may_reconnect && !begins && !rolls_back)
         n += snprintf(sql + n, MARIADB_SQL_SIZE - (size_t)n,
                       "IF NOT (" IS_KNOWN ") THEN " FAIL("other session") "END IF; ", f->session.marker,
                       f->session.thread, MARIADB_OTHER_SESSION);

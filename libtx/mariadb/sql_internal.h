@@ -19,6 +19,8 @@
 /* Fails unless the session is in exactly this branch; otherwise changes nothing. Takes the xid twice. */
 #define WHILE_IN_THIS_BRANCH "XA END %s; XA START %s RESUME; "
 
+#define END_AND_ROLLBACK "XA END %s; XA ROLLBACK %s"
+
 /* A counter that is not 0 in a branch, unless it was reset. */
 #define STARTS "Com_xa_start"
 
@@ -41,6 +43,14 @@
  * marker. A missing or older value can only forbid a commit. */
 #define STORED_ROLLBACKS "@assent_rollbacks_before"
 #define COMPARED(now, before) now " <> IFNULL(" before ", 0), 0, " MARKER " <=> %s, 1"
+
+/* These store the number of the session's conditions, and the code of the last one. Neither clears them. */
+#define CONDITIONS "@assent_conditions"
+#define LAST_CONDITION "@assent_condition"
+#define COUNT_CONDITIONS "GET DIAGNOSTICS " CONDITIONS " = NUMBER; "
+#define STORE_LAST_CONDITION "GET DIAGNOSTICS CONDITION " CONDITIONS " " LAST_CONDITION " = MYSQL_ERRNO; "
+/* Whether they have stored this code, which it takes. */
+#define HAS_STORED_CONDITION "(" CONDITIONS " > 0 AND " LAST_CONDITION " = %d)"
 
 /* The columns of SQL_BEGIN before the location. `own` has the two that differ between the dialects. */
 #define BEGUN_WITH(counts, own) \

@@ -55,10 +55,13 @@
 /* Fails in a transaction with MARIADB_IN_TRANSACTION, and otherwise changes nothing. */
 #define WHILE_IDLE "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; ROLLBACK AND NO CHAIN NO RELEASE; "
 
+/* Fails with MARIADB_WRONG_SETTING if the condition holds, and otherwise changes nothing. */
+#define FAIL_IF(condition) "SET sql_notes = IF(" condition ", 2, @@sql_notes)"
+
 /* Fails on a read-only server, and otherwise changes nothing. A member that has left its group is read-only,
  * but would still finish a prepared branch. The group would never hear of that, and the member could not
  * rejoin. */
-#define WHILE_WRITABLE "SET sql_notes = IF(@@read_only, 2, @@sql_notes); "
+#define WHILE_WRITABLE FAIL_IF("@@read_only") "; "
 
 /* A caller that sees the application's errors also sees a refused ROLLBACK, so it needs no copy. */
 static const char *plain_copy_rollbacks(const struct mariadb_facts *f)
@@ -145,6 +148,42 @@ static void plain_end_read_only(const struct mariadb_facts *f, char *to, size_t 
         plain_ask(f, to + n, size - n);
 }
 
+/* Writes a statement that ends the branch, or that belongs to its end. */
+static void plain_end(const struct mariadb_facts *f, enum mariadb_sql which, char *sql, size_t size)
+{
+    size_t n;
+
+    switch (which) {
+    case SQL_END_READ_ONLY:
+        plain_end_read_only(f, sql, size);
+        break;
+    case SQL_RECEIPT:
+        (void)plain_receipt(f, sql, size);
+        break;
+    case SQL_PREPARE:
+        n = plain_end_with_receipt(f, sql, size);
+        snprintf(sql + n, size - n, "XA PREPARE %s", f->xid);
+        break;
+    case SQL_COMMIT:
+        n = plain_end_with_receipt(f, sql, size);
+        snprintf(sql + n, size - n, "XA COMMIT %s ONE PHASE", f->xid);
+        break;
+    case SQL_XA_COMMIT:
+    case SQL_XA_ROLLBACK:
+        n = f->session.is_in_group ? (size_t)snprintf(sql, size, WHILE_WRITABLE) : 0;
+        (void)mariadb_sql_write_ending(f, which, sql + n, size - n);
+        break;
+    case SQL_NOTE_AND_ROLLBACK:
+        snprintf(sql, size, COUNT_CONDITIONS STORE_LAST_CONDITION END_AND_ROLLBACK, f->xid, f->xid);
+        break;
+    case SQL_CHECK_UNDO: /* each statement clears the warnings, and a rollback has no other kind */
+        snprintf(sql, size, FAIL_IF("@@warning_count > 0 OR " HAS_STORED_CONDITION), MARIADB_NOT_UNDONE);
+        break;
+    default:
+        (void)mariadb_sql_write_ending(f, which, sql, size);
+    }
+}
+
 void mariadb_sql_write_plain(const struct mariadb_facts *f, enum mariadb_sql which, char sql[MARIADB_SQL_SIZE])
 {
     const size_t size = MARIADB_SQL_SIZE;
@@ -197,35 +236,16 @@ void mariadb_sql_write_plain(const struct mariadb_facts *f, enum mariadb_sql whi
                  "SHOW SESSION STATUS WHERE Variable_name = '" STARTS "' AND Value NOT IN ('0', '%d')",
                  f->has_resumed);
         break;
-    case SQL_END_READ_ONLY:
-        plain_end_read_only(f, sql, size);
-        break;
     case SQL_ASK:
     case SQL_CHECK:
         n = which == SQL_CHECK ? plain_check_branch(f, sql, size) : 0;
         n += (size_t)snprintf(sql + n, size - n, "%s", plain_copy_rollbacks(f));
         plain_ask(f, sql + n, size - n);
         break;
-    case SQL_RECEIPT:
-        (void)plain_receipt(f, sql, size);
-        break;
-    case SQL_PREPARE:
-        n = plain_end_with_receipt(f, sql, size);
-        snprintf(sql + n, size - n, "XA PREPARE %s", f->xid);
-        break;
-    case SQL_COMMIT:
-        n = plain_end_with_receipt(f, sql, size);
-        snprintf(sql + n, size - n, "XA COMMIT %s ONE PHASE", f->xid);
-        break;
-    case SQL_XA_COMMIT:
-    case SQL_XA_ROLLBACK:
-        n = f->session.is_in_group ? (size_t)snprintf(sql, size, WHILE_WRITABLE) : 0;
-        (void)mariadb_sql_write_ending(f, which, sql + n, size - n);
-        break;
     case SQL_LOCATE:
         snprintf(sql, size, WHILE_IDLE SELECT_ONE_VALUE(MARIADB_LOCATION_AS(IN_HEX) ", '30'", ""));
         break;
     default:
-        (void)mariadb_sql_write_ending(f, which, sql, size);
+        plain_end(f, which, sql, size);
     }
 }

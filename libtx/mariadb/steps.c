@@ -9,6 +9,7 @@
 
 #include "libtx/mariadb/begin.h"
 #include "libtx/mariadb/plain_select.h"
+#include "libtx/shared/db/lock_clause.h"
 #include "libtx/shared/db/mariadb_statement.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/txn/core/txn.h"
@@ -349,7 +350,13 @@ static const char *mariadb_steps_announce(tx_conn *conn, const char *sql)
     /* Some drivers also announce libtx's requests. Any other text brings back the checks for strays. */
     if (l->is_ending && (sql == NULL || strcmp(sql, conn->branch->exchange->sql) != 0))
         l->branch.is_announced = l->branch.facts.has_sent_no_xa = false;
-    if (l->owner == NULL || l->is_ending || l->branch.must_compare)
+    if (l->owner == NULL || l->is_ending)
+        return NULL;
+    /* A service's reader ends with its vote. So prepare one that locks, because the caller commits later. */
+    if (conn->branch->txn->join != NULL && sql != NULL && !l->branch.facts.is_read_only &&
+        lock_clause_is_in(sql))
+        tx_conn_note_write(conn);
+    if (l->branch.must_compare)
         return NULL;
     if ((!l->branch.has_statement || l->branch.has_only_read) && mariadb_steps_announces(conn))
         first = mariadb_steps_take_first(conn->branch, sql);

@@ -1,7 +1,7 @@
-/* announce: reads a text's first word. A function cannot end its caller's transaction, so that word suffices.
- */
+/* announce: reads the first words of a text's statements. */
 #include "libtx/postgresql/announce.h"
 
+#include <ctype.h>
 #include <string.h>
 #include <strings.h>
 
@@ -27,8 +27,8 @@ static const char *announce_skip_comments(const char *at)
     }
 }
 
-/* No other command begins with one of the words. A semicolon counts even in a literal, whose end depends on the
- * session's settings. */
+/* A function cannot end its caller's transaction, so the first word suffices. No other command begins with one
+ * of the words. A semicolon counts even in a literal, whose end depends on the session's settings. */
 enum pg_text pg_read_text(const char *sql)
 {
     static const struct {
@@ -46,4 +46,64 @@ enum pg_text pg_read_text(const char *sql)
             return words[i].text;
     }
     return TEXT_OTHER;
+}
+
+/* Returns what follows the word and the gap after it, or NULL if the text does not begin with that word. */
+static const char *announce_skip_word(const char *at, const char *word)
+{
+    size_t n = strlen(word);
+
+    if (strncasecmp(at, word, n) != 0 || isalnum((unsigned char)at[n]) || at[n] == '_' || at[n] == '.')
+        return NULL;
+    return announce_skip_comments(at + n);
+}
+
+static bool announce_is_lasting_set(const char *statement)
+{
+    const char *rest = announce_skip_word(statement, "set");
+
+    if (rest == NULL)
+        return announce_skip_word(statement, "reset") != NULL;
+    return announce_skip_word(rest, "local") == NULL && announce_skip_word(rest, "transaction") == NULL &&
+           announce_skip_word(rest, "constraints") == NULL;
+}
+
+/* Returns the parenthesis that ends a call's arguments, or the end of the text. */
+static const char *announce_skip_call(const char *at)
+{
+    bool is_quoted = false;
+
+    for (int depth = 0; *at != '\0'; at++) {
+        is_quoted ^= *at == '\'';
+        if (!is_quoted && *at == '(')
+            depth++;
+        else if (!is_quoted && *at == ')' && --depth == 0)
+            break;
+    }
+    return at;
+}
+
+/* Only a literal `true` as its last argument keeps set_config() within the transaction. */
+static bool announce_has_lasting_call(const char *sql)
+{
+    while ((sql = strcasestr(sql, "set_config")) != NULL) {
+        const char *end = announce_skip_call(sql), *last = end;
+
+        while (last > sql && last[-1] != ',')
+            last--;
+        if (announce_skip_word(announce_skip_comments(last), "true") == NULL)
+            return true;
+        sql = end;
+    }
+    return false;
+}
+
+bool pg_text_changes_session(const char *sql)
+{
+    for (const char *at = sql; at != NULL; at = strchr(at, ';')) {
+        at = announce_skip_comments(at + strspn(at, ";"));
+        if (announce_is_lasting_set(at))
+            return true;
+    }
+    return announce_has_lasting_call(sql);
 }

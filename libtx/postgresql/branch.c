@@ -120,6 +120,7 @@ bool pg_branch_start(struct txn_branch *b, struct pg_command *out)
     l->confirming = false;
     if (b->op == OP_PREPARE)
         pg_system_age(l->system, clock_now_ms());
+    l->hints.notified = l->hints.notified && (b->txn->join != NULL || txn_is_lone(b->txn));
     l->hints.hides_wal = l->history->hides_wal;
     l->hints.tries_wal = false;
     if (!pg_standby_precede(b, out)) {
@@ -231,6 +232,7 @@ static void pg_learn_ask(struct txn_branch *b, const struct pg_response *r, stru
 
     snprintf(p->xid, sizeof p->xid, "%.20s", r->column[ASK_XID]);
     l->level = pg_level_parse(r->column[ASK_STANDBY_NAMES], r->column[ASK_LEVEL]);
+    b->may_notify = !b->wrote && !l->hints.is_recovering;
     if (l->shortcut != SHORTCUT_QUESTION)
         b->only_locks |= b->wrote && *r->column[ASK_CHANGES_ROWS] == 'f';
     if (l->shortcut != SHORTCUT_NONE)

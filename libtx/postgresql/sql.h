@@ -50,7 +50,7 @@ struct pg_hints {
     int pid;                   /* the one that the driver got when it connected; 0: unknown */
     bool is_recovering;        /* the server is certainly a standby */
     bool wrote;                /* the transaction has certainly written */
-    bool notified;             /* it has certainly sent NOTIFY */
+    bool notified;             /* it has sent NOTIFY. That makes it a writer, unless it can hold as a reader */
     bool uses_agent;           /* the agent may have to look at the server later (delegation.h) */
     bool takes_shortcuts;      /* the driver can send one, and read its columns */
     bool has_pgpool;           /* see pgpool.h */

@@ -136,6 +136,13 @@ static bool steps_takes_prefix(const struct txn_branch *b)
     return steps_can(b, TX_SCRIPT_VALUE) || (steps_can(b, TX_COPY_VALUE) && steps_can(b, TX_LATE_COPY));
 }
 
+/* The other branches have committed by the time that a held reader does. So a check could only lose a statement
+ * that has strayed into it, and it commits like a writer. */
+static enum branch_op steps_guarded_op(const struct txn_branch *b)
+{
+    return b->op == OP_COMMIT_READ_ONLY && b->may_notify ? OP_COMMIT : b->op;
+}
+
 /* `prefix` is "", or ends with a semicolon and needs steps_takes_prefix(). A staged vote without
  * a marker sets its savepoint after the guard, so that a new session fails with GUARD_MOVED and counts as lost.
  */
@@ -150,7 +157,7 @@ static void steps_send_guarded(struct txn_branch *b, const char *prefix, const s
         prefix = "";
         separator = "; " SHORTCUT_SAVE;
     }
-    guard_sql(mark, steps_is_staged(b) ? l->branch.hints.pid : 0, b->op, c->columns, guard);
+    guard_sql(mark, steps_is_staged(b) ? l->branch.hints.pid : 0, steps_guarded_op(b), c->columns, guard);
     if (*prefix == '\0' && *c->statement == '\0') {
         steps_send_query(b, STAGE_COMMAND, guard);
     } else if (*c->columns == '\0' || steps_can(b, TX_SCRIPT_VALUE)) {
@@ -189,7 +196,7 @@ static void steps_send_commit(struct txn_branch *b)
         steps_send(b, STAGE_COMMAND, TX_SCRIPT, l->command.statement);
     else if (!l->has_savepoint)
         steps_send_guarded(b, "", &l->mark);
-    else if (b->op == OP_COMMIT)
+    else if (steps_guarded_op(b) == OP_COMMIT)
         steps_send(b, STAGE_COMMAND, TX_SCRIPT, released);
     else
         steps_send_guarded(b, SHORTCUT_RELEASE, &(const struct guard_mark){.is_set = false});
@@ -246,6 +253,7 @@ static void steps_take_failed_wait(struct txn_branch *b)
 {
     struct steps_link *l = b->link;
 
+    b->keeps_settings |= b->op == OP_PREPARE && l->has_setting;
     if (l->branch.must_end_standby)
         conn_close(b);
     l->branch.must_end_standby = false;
@@ -382,6 +390,7 @@ static void steps_take_command(struct txn_branch *b, const struct conn_reply *re
         return;
     }
     pg_set_success(b->op, r);
+    b->keeps_settings |= b->op == OP_PREPARE && l->has_setting;
     l->has_savepoint = b->op == OP_ASK && l->command.shortcut != SHORTCUT_NONE;
     if (b->op == OP_PREPARE)
         level = pg_level_parse(r->column[PREPARE_STANDBY_NAMES], r->column[PREPARE_LEVEL]);

@@ -33,8 +33,10 @@ void tx_conn_note_result(tx_conn *conn, const char *tag, int status)
         if (pg_tag_writes(tag))
             tx_conn_note_write(conn);
         if (conn->branch != NULL && conn->snapshot == NULL &&
-            (strcmp(tag, "NOTIFY") == 0 || strcmp(tag, "LISTEN") == 0))
+            (strcmp(tag, "NOTIFY") == 0 || strcmp(tag, "LISTEN") == 0)) {
             conn->branch->txn->has_notified = true;
+            ((struct steps_link *)conn->branch->link)->branch.hints.notified = true;
+        }
         /* The last ROLLBACK has not ended the block, so this commits work of the transaction. */
         if (pg_tag_commits(tag) && m->track.stays_in_block && !m->track.begun_again)
             pg_track_confirm(&m->track);

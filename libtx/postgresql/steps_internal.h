@@ -53,6 +53,7 @@ struct steps_link {
     bool is_adopted;            /* its marker was set after some of its work */
     bool has_savepoint;         /* a prepared question has left SHORTCUT_SAVEPOINT */
     bool is_copied;             /* the reply has the output of a COPY */
+    bool has_setting;           /* an announced statement may have changed a setting of the session */
     /* These four matter only with TXN_ANNOUNCED. */
     bool has_statement;
     bool has_stray;       /* a statement was announced during the commit */

@@ -323,6 +323,16 @@ static void agent_note_text(struct agent_branch *branch, const struct rm_answer 
         agent_explain(branch, branch->state == AT_LOOKING ? WIRE_CAUSE_UNAVAILABLE : answer->cause, text);
 }
 
+/* Keeps the damage for the application's request to roll back, so that it does not repeat the transaction. */
+static void agent_note_damage(struct agent_branch *branch, const char *text)
+{
+    agent_log(branch, LOG_WARN, "heuristic", text);
+    if (branch->statements == NULL)
+        return;
+    branch->statements->damage = TX_EHEURISTIC;
+    branch->statements->damage_text = text;
+}
+
 bool agent_may_retry(const struct branch_quota *quota)
 {
     return quota->retried < (unsigned)AGENT_RETRIES >> quota->failing;
@@ -367,6 +377,8 @@ static void agent_answered(void *arg, const struct rm_answer *answer)
     if (answer->evidence != NULL)
         branch_table_set_text(&branch->evidence, answer->evidence);
     agent_note_text(branch, answer);
+    if (answer->damage != NULL)
+        agent_note_damage(branch, answer->damage);
     agent_event(branch, agent_failure_lasts(branch, answer) ? ON_FAILED : answer_events[answer->outcome]);
 }
 

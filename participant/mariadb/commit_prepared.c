@@ -45,10 +45,11 @@ struct commit_prepared {
     struct rm_mariadb_conn *conn;   /* NULL until the pool starts the operation */
     enum commit_prepared_phase phase;
     bool commit, tried, is_staged;
-    bool receipt;    /* the branch had a receipt before XA COMMIT or XA ROLLBACK */
-    unsigned error;  /* the error code of XA COMMIT or XA ROLLBACK; 0: success */
-    uint64_t thread; /* the session that may still hold the branch; 0: none */
-    uint64_t stamp;  /* MARIADB_STAMP in that session */
+    bool receipt;       /* the branch had a receipt before XA COMMIT or XA ROLLBACK */
+    unsigned error;     /* the error code of XA COMMIT or XA ROLLBACK; 0: success */
+    uint64_t thread;    /* the session that may still hold the branch; 0: none */
+    uint64_t stamp;     /* MARIADB_STAMP in that session */
+    const char *damage; /* see struct rm_answer */
     rm_answer_cb done;
     void *arg;
     char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], key[XA_KEY_SQL_SIZE];
@@ -64,7 +65,10 @@ static struct commit_prepared *commit_prepared_of(struct rm_mariadb_operation *o
  * because the branch's statements ran in it. */
 static void commit_prepared_end(struct commit_prepared *p, enum rm_outcome outcome, const char *text)
 {
-    struct rm_answer a = {outcome, text, p->evidence[0] == '\0' ? NULL : p->evidence, {0}};
+    const struct rm_answer a = {.outcome = outcome,
+                                .text = text,
+                                .evidence = p->evidence[0] == '\0' ? NULL : p->evidence,
+                                .damage = p->damage};
 
     if (p->conn != NULL && p->phase == PHASE_DETACHED)
         rm_mariadb_conn_release_counted(p->conn, true);
@@ -170,9 +174,11 @@ static void commit_prepared_start(struct rm_mariadb_operation *op, struct rm_mar
 static void commit_prepared_own_done(struct commit_prepared *p, const struct rm_mariadb_reply *reply)
 {
     const struct rm_mariadb_result *failed = rm_mariadb_failure(reply);
-    struct rm_answer a = {RM_FAILED, p->text, NULL, {0}};
+    struct rm_answer a = {.outcome = RM_FAILED, .text = p->text};
 
     if (failed == NULL) {
+        if (!p->commit && mysql_warning_count(p->conn->my) > 0)
+            p->damage = MARIADB_NOT_UNDONE_TEXT;
         commit_prepared_end(p, RM_DONE, NULL);
         return;
     }

@@ -38,6 +38,7 @@ struct branch {
     bool sent;             /* XA PREPARE or XA COMMIT may have taken effect */
     bool flushes;          /* a one-phase commit needs a flush, or a crash could undo it */
     bool asks_warnings;    /* RM_BRANCH_CHECKING: the query in flight counts the statement's warnings */
+    bool asks_undo;        /* RM_BRANCH_CHECKING: the query in flight lists a failed statement's warnings */
     bool asks_counters;    /* the request in flight is that of branch_count() */
     bool is_victim;        /* branch_count_victim() has sent its request */
     bool watches;          /* RM_MARIADB_WATCH_SQL precedes the present statement */
@@ -206,6 +207,13 @@ static bool branch_is_rolled_back(const struct rm_mariadb_reply *reply)
     return mariadb_is_rolled_back(error) || error == MARIADB_NOTA;
 }
 
+/* Takes the reply to XA ROLLBACK, whose only warning says that a write stays. */
+static void branch_note_damage(struct branch *b, const struct rm_mariadb_reply *reply)
+{
+    if (reply->n == 2 && reply->results[1].error == 0 && mysql_warning_count(b->conn->my) > 0)
+        b->common.damage = MARIADB_NOT_UNDONE_TEXT;
+}
+
 /* Reports a failed prepare or commit once XA ROLLBACK has answered. Even if that failed, the server rolls an
  * unprepared branch back when the session ends. But if XA PREPARE was sent, an error leaves the outcome
  * unknown: even XAER_NOTA can mean that the branch is prepared and detached from this session. */
@@ -214,6 +222,7 @@ static void branch_refused(struct branch *b, const struct rm_mariadb_reply *repl
     bool ended = branch_is_rolled_back(reply),
          sure = !b->sent || (ended && reply->results[1].error != MARIADB_NOTA);
 
+    branch_note_damage(b, reply);
     b->conn->base.broken = b->conn->base.broken || !ended || !sure;
     branch_over(b);
     rm_branch_answer(&b->common, sure ? RM_REFUSED : RM_UNKNOWN, b->text,
@@ -222,6 +231,7 @@ static void branch_refused(struct branch *b, const struct rm_mariadb_reply *repl
 
 static void branch_abandoned(struct branch *b, const struct rm_mariadb_reply *reply)
 {
+    branch_note_damage(b, reply);
     b->conn->base.broken = b->conn->base.broken || !branch_is_rolled_back(reply);
     branch_over(b);
     rm_branch_answer(&b->common, RM_DONE, NULL, NULL);
@@ -619,12 +629,31 @@ static void branch_executed(struct branch *b, const struct rm_mariadb_reply *rep
         b->common.wrote = b->common.statement.is_watched ? TXN_WROTE_SOMETHING : TXN_WROTE_UNKNOWN;
     }
     b->asks_warnings = last->error == 0 && branch_zoned(b) != 0;
-    if (b->asks_warnings) { /* the library does not report warnings that follow a prepared statement's rows */
+    b->asks_undo = last->error == MARIADB_DEADLOCK || last->error == MARIADB_LOCK_TIMEOUT;
+    if (b->asks_undo) {
+        b->phase = RM_BRANCH_CHECKING;
+        rm_mariadb_send(b->conn, (const char *const[]){"SHOW WARNINGS LIMIT 100"}, 1, false);
+    } else if (b->asks_warnings) { /* the library does not report warnings that follow a prepared statement's
+                                      rows */
         b->phase = RM_BRANCH_CHECKING;
         rm_mariadb_send(b->conn, (const char *const[]){"SELECT @@warning_count LIMIT 1"}, 1, false);
     } else {
         branch_check_branch(b);
     }
+}
+
+/* If the server has rolled the branch back by itself, only the failed statement's warnings show what stays. */
+static void branch_undo_known(struct branch *b, const struct rm_mariadb_reply *reply)
+{
+    MYSQL_RES *warnings = reply->results[0].rows;
+    MYSQL_ROW row;
+
+    b->asks_undo = false;
+    while (warnings != NULL && (row = mysql_fetch_row(warnings)) != NULL) {
+        if (mysql_num_fields(warnings) > 1 && row[1] != NULL && strtoul(row[1], NULL, 10) == MARIADB_NOT_UNDONE)
+            b->common.damage = MARIADB_NOT_UNDONE_TEXT;
+    }
+    branch_check_branch(b);
 }
 
 /* A string column keeps an offset. If the server reads the value as a time, it drops the offset with a warning.
@@ -797,6 +826,8 @@ static void branch_replied(struct rm_mariadb_operation *op, struct rm_mariadb_co
         branch_executed(b, reply);
     else if (b->phase == RM_BRANCH_CHECKING && b->asks_warnings)
         branch_warned(b, reply);
+    else if (b->phase == RM_BRANCH_CHECKING && b->asks_undo)
+        branch_undo_known(b, reply);
     else if (b->phase == RM_BRANCH_CHECKING && b->asks_writes)
         branch_writes_known(b, reply);
     else if (b->phase == RM_BRANCH_CHECKING)

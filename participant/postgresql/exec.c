@@ -545,7 +545,7 @@ static void pg_branch_executed(struct pg_branch *b, const struct pg_reply *reply
         return;
     if (b->watches)
         b->common.wrote = pg_branch_wrote(b, reply, at);
-    b->wrote = b->wrote || (b->writes && pg_branch_changed(r));
+    b->wrote = b->wrote || (b->writes && pg_branch_changed(r)) || rm_pg_is_tag(r, "NOTIFY");
     b->prepared = votes && rm_pg_is_tag(rm_pg_vote_result(reply, VOTE_PREPARE), "PREPARE TRANSACTION");
     if (b->common.abandoned) {
         rm_branch_answer_error(&b->common, TX_EROLLBACK, "the branch was rolled back while the statement ran",
@@ -591,6 +591,8 @@ static void pg_branch_send(struct pg_branch *b, const struct rm_statement *s, bo
     b->writes = !s->is_batch && rm_pg_statement_writes(s->text);
     b->watches = !s->is_batch && s->is_watched && pg_branch_must_watch(b, s->text);
     b->votes = !s->is_batch && s->last && !b->describes && !b->watches && (b->writes || b->wrote);
+    /* A reader commits with its vote, and would notify even if the transaction then rolls back. */
+    b->wrote = b->wrote || pg_text_notifies(s->text);
     if (pg_cache_is_usable(&b->conn->cache) && (s->is_batch || !rm_pg_statement_spares_cache(s->text)))
         b->conn->cache.is_stale = true;
     if (s->transcribes)

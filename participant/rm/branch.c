@@ -157,7 +157,7 @@ static void branch_refuse_evidence(struct rm_branch_common *c, const char *text)
 void rm_branch_answer(struct rm_branch_common *c, enum rm_outcome outcome, const char *text,
                       const char *evidence)
 {
-    struct rm_answer a = {outcome, text, evidence, c->cause};
+    struct rm_answer a = {outcome, text, evidence, c->cause, c->damage};
     rm_answer_cb done = c->done;
 
     c->done = NULL;

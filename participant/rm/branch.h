@@ -39,6 +39,7 @@ struct rm_branch_common {
     /* The cause that is reported with a failure. It is a plain refusal, unless the driver has set it since the
      * last exec(). */
     struct wire_cause cause;
+    const char *damage; /* reported with the branch's end; see struct rm_answer */
     char evidence[EVIDENCE_LIMIT + 1];
     struct rm_statement statement; /* the copy that rm_branch_keep_statement() made */
     void *statement_memory;

@@ -48,6 +48,8 @@ struct rm_answer {
     const char *evidence; /* evidence from which the branch's outcome can be established later; may be NULL */
     /* Why a running branch has failed. */
     struct wire_cause cause;
+    /* If not NULL, the branch is rolled back, but a part of its work stays. This constant text says why. */
+    const char *damage;
 };
 typedef void (*rm_answer_cb)(void *arg, const struct rm_answer *a);
 

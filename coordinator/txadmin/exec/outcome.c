@@ -93,10 +93,18 @@ static void describe_error(const struct plan_resource *r, const struct tx_error 
     }
 }
 
+static const char *choose_remedy(const struct exec_plan *p, const struct exec_outcome *o)
+{
+    if (o->error.code == TX_EHEURISTIC)
+        return "Check the data before you run it again";
+    if (o->result == TX_RESULT_UNKNOWN)
+        return "Look it up with txadmin show before you run it again";
+    return remedy_find(p, o->step, &o->cause, &o->error);
+}
+
 static void print_error(const struct exec_plan *p, const struct exec_outcome *o)
 {
-    const char *remedy = o->result == TX_RESULT_UNKNOWN ? "Look it up with txadmin show before you run it again"
-                                                        : remedy_find(p, o->step, &o->cause, &o->error);
+    const char *remedy = choose_remedy(p, o);
     const struct plan_step *s = p->refused != NULL ? p->refused : o->step;
     const struct plan_resource *culprit = find_culprit(p, o);
     char place[TEXT_LIMIT + 1] = "", text[FINDINGS_TEXT_SIZE];

@@ -198,7 +198,10 @@ static bool pg_ready(struct txn_branch *b)
         return branch_refuse(b, why);
     }
     if (PQtransactionStatus(pg_branch_conn(b)) == PQTRANS_INTRANS)
-        return true;
+        return !l->watch->savepoints.has_stranded ||
+               branch_refuse(
+                   b, "ROLLBACK TO a savepoint cannot undo a later remote write, job or call; make those "
+                      "outside of savepoints");
     snprintf(why, sizeof why, "a statement had failed: %s%s%s", t->text,
              *pg_advice(t->sqlstate) != '\0' ? "; " : "", pg_advice(t->sqlstate));
     branch_refuse(b, why);

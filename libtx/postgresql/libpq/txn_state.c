@@ -4,8 +4,10 @@
 #include <libpq-events.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "libtx/postgresql/libpq/query.h"
+#include "libtx/txn/core/txn.h"
 
 /* Records the status after a doubtful ROLLBACK, because nothing else distinguishes it from ROLLBACK TO once the
  * connection is lost. The status usually arrives with the last result, and PQisBusy() parses it. In a pipeline
@@ -18,6 +20,25 @@ static void watch_status(struct pg_watch *w)
         pg_track_status(&w->track, BLOCK_OPEN);
 }
 
+static void watch_savepoints(struct pg_savepoints *s, struct txn *t, const char *tag)
+{
+    unsigned n_far_writes = t->n_far_writes;
+
+    if (n_far_writes != s->n_far_writes)
+        s->far_depth = s->depth;
+    s->n_far_writes = n_far_writes;
+    if (strcmp(tag, "SAVEPOINT") == 0) {
+        s->depth++;
+        t->n_savepoints++;
+    } else if (strcmp(tag, "RELEASE") == 0 && s->depth > 0) {
+        s->depth--;
+        t->n_savepoints--;
+        s->far_depth = MIN(s->far_depth, s->depth);
+    } else if (strcmp(tag, "ROLLBACK") == 0) {
+        s->has_stranded |= s->far_depth == s->depth;
+    }
+}
+
 static void watch_tag(struct pg_watch *w, const PGresult *res)
 {
     const char *tag = PQcmdStatus((PGresult *)(uintptr_t)res);
@@ -26,6 +47,10 @@ static void watch_tag(struct pg_watch *w, const PGresult *res)
     shortcut_note_tag(&w->history.shortcuts, tag);
     if (!w->has_own_savepoint || strcmp(tag, "SAVEPOINT") != 0)
         pg_track_command(&w->track, tag);
+    if (PQnfields(res) > 0 && strcmp(PQfname(res, 0), "pg_notify") == 0)
+        w->track.notified = true;
+    if (w->branch != NULL)
+        watch_savepoints(&w->savepoints, w->branch->txn, tag);
 }
 
 static void watch_result(struct pg_watch *w, const PGresult *res)
@@ -118,6 +143,7 @@ void pg_watch_attach(struct pg_watch *w, const struct txn_branch *b)
 {
     w->branch = b;
     w->has_left = false;
+    w->savepoints = (struct pg_savepoints){.far_depth = -1, .n_far_writes = b->txn->n_far_writes};
 }
 
 void pg_watch_release(struct pg_watch *w)

@@ -8,6 +8,15 @@
 
 #include "libtx/postgresql/track.h"
 
+/* The savepoints that the application has set in the present branch. A tag has no name, so libtx assumes that
+ * RELEASE and ROLLBACK TO mean the latest one. They mean at least that one. */
+struct pg_savepoints {
+    int depth;
+    int far_depth; /* this many of them precede the latest far write (txn.h); -1: the branch has seen none */
+    unsigned n_far_writes; /* the transaction's count at the last tag */
+    bool has_stranded;     /* a return to a savepoint has left a far write in place */
+};
+
 /* The watch. It lives as long as its connection.
  *
  * libpq calls an event procedure for each result that it returns, and when the connection is closed or reset
@@ -25,6 +34,7 @@ struct pg_watch {
     bool wait_has_ended;
     bool has_copied;        /* the last command tag was that of a COPY */
     bool has_own_savepoint; /* the open request's savepoint is not the application's */
+    struct pg_savepoints savepoints;
     struct pg_history history;
     struct pg_track track;
     struct pg_system system;

@@ -60,10 +60,13 @@ void xa_xid_receipt(const struct mariadb_dialect *d, const struct txid *id, unsi
  * Error Code Reference". */
 
 enum {
-    MARIADB_DENIED = 1045,          /* wrong user or password */
-    MARIADB_NULL_KEY = 1048,        /* a column cannot be null */
-    MARIADB_LOCK_TIMEOUT = 1205,    /* the statement has given up waiting for a lock */
+    MARIADB_DENIED = 1045,       /* wrong user or password */
+    MARIADB_NULL_KEY = 1048,     /* a column cannot be null */
+    MARIADB_NOT_UNDONE = 1196,   /* a warning: the rollback has left a write to a table without transactions */
+    MARIADB_LOCK_TIMEOUT = 1205, /* the statement has given up waiting for a lock */
     MARIADB_WRONG_ARGUMENTS = 1210, /* the values do not suit the statement */
+    MARIADB_DEADLOCK = 1213,        /* the server has rolled the whole transaction back */
+    MARIADB_WRONG_SETTING = 1231,   /* a variable cannot have that value */
     MARIADB_INTERRUPTED = 1317,     /* KILL QUERY has ended the statement */
     MARIADB_NOTA = 1397,            /* XAER_NOTA: this session can find no such branch */
     MARIADB_RMFAIL = 1399,          /* XAER_RMFAIL: not allowed in this state of the branch */
@@ -81,6 +84,11 @@ enum {
 /* The reason why a branch cannot commit after a handler has swallowed MARIADB_RMFAIL. */
 #define MARIADB_HIDDEN_END_TEXT \
     "the server refused a procedure's ROLLBACK, COMMIT or BEGIN, and a handler hid that; use a savepoint"
+
+/* The reason for the heuristic outcome after MARIADB_NOT_UNDONE. */
+#define MARIADB_NOT_UNDONE_TEXT                                                                               \
+    "the server could not undo a write to a table without transactions, such as MyISAM; check its rows, and " \
+    "convert it to InnoDB"
 
 /* The session is gone after any error of the client library, and after the server reports a shutdown, an
  * aborted or killed connection, or an idle timeout. */

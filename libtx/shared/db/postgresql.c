@@ -259,3 +259,9 @@ void pg_join_lines(char *out, size_t size, const char *text)
         text += gap + word;
     }
 }
+
+bool pg_text_notifies(const char *sql)
+{
+    return strncasecmp(sql + strspn(sql, " \t\r\n"), "notify", strlen("notify")) == 0 ||
+           strcasestr(sql, "pg_notify") != NULL;
+}

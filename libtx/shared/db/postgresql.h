@@ -152,6 +152,10 @@ uint32_t pg_timeline_parse(const char *file);
 uint32_t pg_timeline_derive(uint64_t start_us);
 bool pg_timeline_is_derived(uint32_t timeline);
 
+/* Returns whether the text begins with NOTIFY, or mentions pg_notify(). No query shows a pending notification.
+ */
+bool pg_text_notifies(const char *sql);
+
 /* The remedy if PREPARE TRANSACTION refuses a NOTIFY. That word appears in the server's message in every
  * language. */
 #define PG_NOTIFY_REMEDY                                                                            \

@@ -19,14 +19,14 @@ static const struct {
     {OP_CHECK, ANSWER_NO, BRANCH_REFUSED}, /* ended by somebody else, or unable to commit */
 
     {OP_ASK, ANSWER_YES, BRANCH_WRITER},
-    {OP_ASK, ANSWER_READ_ONLY, BRANCH_ACTIVE}, /* OP_COMMIT_READ_ONLY or OP_HOLD follows at once */
+    {OP_ASK, ANSWER_READ_ONLY, BRANCH_ACTIVE}, /* it commits at once, or begins to hold */
     {OP_ASK, ANSWER_MISSED, BRANCH_ACTIVE},
     {OP_ASK, ANSWER_NO, BRANCH_REFUSED},
     {OP_ASK, ANSWER_LOST, BRANCH_ROLLED_BACK}, /* not prepared, so the server rolls it back */
 
     {OP_COMMIT_READ_ONLY, ANSWER_YES, BRANCH_READ_ONLY},
     {OP_COMMIT_READ_ONLY, ANSWER_MISSED, BRANCH_ACTIVE},
-    {OP_COMMIT_READ_ONLY, ANSWER_NO, BRANCH_REFUSED},       /* for example, its reads cannot be serialized */
+    {OP_COMMIT_READ_ONLY, ANSWER_NO, BRANCH_REFUSED},       /* for example, it has written since OP_ASK */
     {OP_COMMIT_READ_ONLY, ANSWER_LOST, BRANCH_ROLLED_BACK}, /* it wrote nothing, so no work is in doubt */
 
     {OP_HOLD, ANSWER_YES, BRANCH_HOLDING},

@@ -39,6 +39,10 @@ struct txn {
     bool over;
     bool may_be_committed; /* it is over, and not certain to be rolled back everywhere */
     bool watches_writes;   /* see txn_watch_writes() */
+    /* A far write is one that no savepoint of a connection undoes: a remote write, a job, an export or a call.
+     * Agents also watch for writes while libtx sees a savepoint. Any thread may change these two. */
+    atomic_uint n_far_writes;
+    atomic_uint n_savepoints;
     /* For txadmin exec: the receiver of each wire_rows.transcript, or NULL; and wire_exec.is_batch. */
     void (*take_transcript)(void *arg, const char *resource, const char *transcript);
     /* If set, this gets the result of each statement of a call as soon as it ends, unless it was interrupted.

@@ -115,6 +115,7 @@ int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE], str
     if (rc != TX_OK)
         return txn_end_call(t, rc, &e, error);
     ((struct remote_link *)b->link)->exported = true;
+    t->n_far_writes++;
     txn_list_branch(b, 0, 0);
     t->logged = true; /* the client cannot ask the service for the outcome */
     c = (struct context){

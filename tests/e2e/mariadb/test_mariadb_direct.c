@@ -182,25 +182,15 @@ TEST(test_failed_statement)
     }
 }
 
-/* Two documented limits: a statement on a missing table does not prevent the commit if another follows, and a
- * write to a MyISAM table survives the rollback. */
+/* A documented limit: a statement on a missing table does not prevent the commit if another follows. */
 TEST(test_what_does_not_poison)
 {
-    struct tx_error e;
     txn *t = begin_both("refused");
 
     assert_int_not_equal(mysql_query(my, "UPDATE nothing_of_that_name SET id = 1"), 0);
     query(my, "DO 1");
     assert_committed(t);
     assert_int_equal(kit_receipts(&kit, "refused"), 2);
-    query(my, "CREATE TABLE stays (id int) ENGINE = MyISAM");
-    t = begin_single();
-    query(my, "INSERT INTO stays VALUES (1)");
-    assert_int_equal(txn_rollback(t, &e), TX_OK);
-    txn_free(t);
-    assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM stays"), 1);
-    query(my, "DROP TABLE stays");
-    assert_nothing_happened("alone");
 }
 
 TEST(test_deadlock)

@@ -3,6 +3,7 @@
 #include <poll.h>
 #include <signal.h>
 
+#include "libtx/libtx_call.h"
 #include "libtx/txn/core/txn.h"
 #include "tests/lib/kits/mariadb_direct_kit.h"
 #include "tests/lib/kits/step_kit.h"
@@ -365,3 +366,27 @@ TEST(test_interrupt_after_the_answer_is_no_hazard)
     assert_null(rows);
     assert_ends(t, TX_EROLLBACK, 0);
 }
+
+TEST(test_a_services_lock_lasts_until_the_callers_commit)
+{
+    MYSQL *other = connect_root();
+    txn *t = kit_begin(client), *joined;
+    struct step_reply reply;
+    tx_call *call;
+
+    assert_int_equal(txn_call(t, "stock", &call, NULL), TX_OK);
+    assert_int_equal(txn_join(client, tx_call_context(call), NULL, &joined, NULL), TX_OK);
+    assert_int_equal(txn_enlist(joined, "bank_b", conn.conn, conn.flags, NULL), TX_OK);
+    assert_int_equal(step_run(joined, NULL), TX_OK);
+    step_work(&conn, READ, &reply);
+    assert_int_equal(txn_start_vote(joined, NULL), TX_OK);
+    assert_int_equal(step_run(joined, NULL), TX_OK);
+    assert_int_equal(txn_accept(call, txn_vote_text(joined), NULL), TX_OK);
+    txn_free(joined);
+    assert_int_not_equal(mysql_query(other, READ " NOWAIT"), 0);
+    kit_commit(t, TXN_COMPLETED);
+    query(other, READ " NOWAIT");
+    mysql_close(other);
+}
+STARTED_AS(test_a_services_lock_lasts_until_the_callers_commit, "as_announced_writer",
+           START_ANNOUNCED + START_WRITER);

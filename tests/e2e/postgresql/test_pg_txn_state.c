@@ -87,7 +87,8 @@ TEST(test_holds_decide)
         {"LOCK TABLE accounts IN SHARE MODE", TX_OK, NULL},
         {"INSERT INTO far VALUES ('far')", TX_EROLLBACK, "the foreign table's own server"},
         {"INSERT INTO scratch VALUES (1)", TX_EROLLBACK, "temporary"},
-        {"NOTIFY news", TX_EROLLBACK, "NOTIFY"},
+        {"NOTIFY news", TX_OK, NULL},
+        {"SELECT writes(); NOTIFY news", TX_EROLLBACK, "NOTIFY"},
     };
     struct tx_error e;
 

@@ -390,7 +390,8 @@ TEST(test_a_branch_votes_by_what_it_holds)
         {"SELECT 1", "INSERT INTO far VALUES ('far')", RM_REFUSED},
         {"INSERT INTO far VALUES ('far')", "SELECT 1", RM_REFUSED},
         {"SELECT * FROM far", "INSERT INTO receipts VALUES ('x')", RM_REFUSED},
-        {"SELECT 1", "SELECT pg_notify('a', 'b')", RM_READ_ONLY},
+        {"SELECT 1", "SELECT pg_notify('a', 'b')", RM_REFUSED},
+        {"/* first */ NOTIFY a", "SELECT 1", RM_REFUSED},
         {"INSERT INTO receipts VALUES ('x')", "NOTIFY a", RM_REFUSED},
     };
 

@@ -85,3 +85,30 @@ TEST(test_only_one_plain_statement_needs_no_marker)
         assert_int_equal(pg_read_text(others[i]), TEXT_OTHER);
     assert_int_equal(pg_read_text("Update t SET n = 1"), TEXT_WRITE);
 }
+
+TEST(test_which_texts_change_the_session)
+{
+    static const char *const lasting[] = {"SET ROLE a",
+                                          "set search_path=b",
+                                          "/* c */ SET SESSION local.x = 1",
+                                          "SET local.x = 1",
+                                          "SET local_preload_libraries = ''",
+                                          "SELECT 1;; RESET ALL",
+                                          "SELECT set_config('a', 'b', false)",
+                                          "SELECT set_config($1, $2, $3)",
+                                          "SELECT set_config('a', ',true)', 'f')",
+                                          "SELECT set_config('a', 'b', true), SET_CONFIG('c', 'd', false)",
+                                          "SELECT set_config"};
+    static const char *const passing[] = {"",
+                                          ";",
+                                          "SET LOCAL ROLE a",
+                                          "SET TRANSACTION READ ONLY; set constraints all deferred;",
+                                          "UPDATE t\nSET n = 1",
+                                          "settle()",
+                                          "SELECT pg_catalog.set_config('a', f(1, ')'), TRUE ) FROM t, u"};
+
+    for (size_t i = 0; i < sizeof lasting / sizeof *lasting; i++)
+        assert_true(pg_text_changes_session(lasting[i]));
+    for (size_t i = 0; i < sizeof passing / sizeof *passing; i++)
+        assert_false(pg_text_changes_session(passing[i]));
+}

@@ -357,7 +357,7 @@ TEST(test_the_prepared_question_notices_another_transaction)
     assert_null(strstr(sent, "; COMMIT"));
 }
 
-TEST(test_a_stray_write_after_the_prepared_question)
+TEST(test_a_stray_write_into_a_held_reader_is_not_lost)
 {
     struct tx_request r;
     txn *t;
@@ -369,7 +369,8 @@ TEST(test_a_stray_write_after_the_prepared_question)
         step_serve(t, &r);
     step_serve(t, &r);
     kit_exec(db->pg, "INSERT INTO receipts VALUES ('stray')");
-    assert_error(step_run(t, &e), TX_EROLLBACK, "finish all its statements first");
+    assert_error(step_run(t, &e), TX_OK, "");
     txn_free(t);
-    assert_int_equal(kit_receipts(&kit, "stray"), 0);
+    assert_int_equal(kit_receipts(&kit, "stray"), 1);
+    world_sql(kit.bank[0], "DELETE FROM receipts WHERE name = 'stray'");
 }
