@@ -89,6 +89,13 @@ bench-tls: deps ## a transfer in C and a client's opening beside another version
 bench-sites: deps ## a transfer and a failover with round trips of 2, 20 and 100 ms
 	@$(call build,release,bench/servers build/release/tests/bench/distance/delay) && \
 	  tests/tools/in-temporary tests/bench/sites build/release
+order_bench = 3 bank_a,bank_b sh -c '$(TEST_PYTHON) -B tests/bench/python/order.py | tests/bench/ratios ordered parallel'
+bench-order: export LD_LIBRARY_PATH = $(abspath build/release)
+bench-order: export PYTHONPATH = libtx/python
+bench-order: deps python-tools ## a transfer in Python that commits in order beside one that commits in parallel; ROUNDS=5
+	@echo 'no delay' && export ROUNDS=$(ROUNDS) && $(call released,bench/servers) $(order_bench)
+	@echo 'at a distance' && $(call build,release,bench/distance/delay) && ROUNDS=$(ROUNDS) tests/tools/in-temporary \
+	  tests/bench/distance/run $(addprefix build/release/tests/bench/,distance/delay servers) $(order_bench)
 bench-standby: deps ## a transfer with an asynchronous standby beside one with a synchronous standby; ROUNDS=5
 	@export ROUNDS=$(ROUNDS) && $(call released,bench/servers) 3 bank_a,bank_s tests/bench/standby 'no delay'
 	@$(call build,release,bench/distance/delay) && ROUNDS=$(ROUNDS) tests/tools/in-temporary tests/bench/distance/run \
