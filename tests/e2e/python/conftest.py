@@ -1,12 +1,16 @@
 """Fixtures. Every test starts with 1000 in each account, and must leave nothing prepared."""
 
 import contextlib
+import os
+import subprocess
+import tempfile
 import types
 
 import assent
 import psycopg
 import psycopg2
 import pytest
+import redis
 import sqlalchemy
 from banks import BANK_A, BANK_B, BANK_M, BANKS, admin, ask_stock, count_prepared, sql, txadmin, wait_until
 from jobs_site import connect_redis, list_keys
@@ -51,6 +55,22 @@ def r():
         client.delete(key)
     yield client
     client.connection_pool.disconnect()
+
+
+@pytest.fixture
+def stranger():
+    """A client of a Redis server that is not the resource's."""
+    with tempfile.TemporaryDirectory() as folder:
+        path = f"{folder}/socket"
+        command = ["redis-server", "--port", "0", "--unixsocket", path, "--save", ""]
+        with subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL) as server:
+            try:
+                wait_until(lambda: os.path.exists(path))
+                with redis.Redis(unix_socket_path=path) as client:
+                    client.url = f"unix://{path}"
+                    yield client
+            finally:
+                server.kill()
 
 
 @pytest.fixture

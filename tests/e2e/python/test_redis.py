@@ -191,6 +191,61 @@ def test_another_database_than_the_resources_rolls_back(client, r, conn):
     assert (mails(r), balances()[0]) == ([], 1000)
 
 
+def test_another_server_than_the_resources_rolls_back(client, r, conn, stranger):
+    with client.transaction() as t:
+        enlisted(t, r).rpush("mail", "kept")
+        t.enlist("unused", stranger.pipeline())
+    for clients in [stranger], [r, stranger], [stranger, r]:
+        with pytest.raises(assent.RolledBack, match="another server"), client.transaction() as t:
+            debit(t, conn)
+            for each in clients:
+                enlisted(t, each).rpush("mail", "lost")
+    with pytest.raises(assent.UsageError, match="another server"), assent.Client().transaction() as t:
+        for each in stranger, r:
+            enlisted(t, each).rpush("mail", "lost")
+    assert (mails(r), balances()[0]) == (["kept"], 1000)
+
+
+def test_an_asynchronous_pipeline_for_another_server_rolls_back(r, stranger):
+    async def main():
+        async with assent.AsyncClient() as client, redis.asyncio.from_url(stranger.url) as own:
+            async with client.transaction() as t:
+                await t.enlist("jobs", own.pipeline().rpush("mail", "lost"))
+
+    with pytest.raises(assent.RolledBack, match="another server"):
+        asyncio.run(main())
+    assert mails(r) == []
+
+
+@pytest.mark.parametrize("may_ask", [True, False])
+def test_a_server_is_identified_only_once(r, monkeypatch, may_ask):
+    def note(connection, commands, pack=redis.Connection.pack_commands):
+        asked.extend(words for words in commands if words[0] == "INFO")
+        return pack(connection, commands)
+
+    asked = []
+    monkeypatch.setattr(redis.Connection, "pack_commands", note)
+    r.execute_command("ACL SETUSER shop reset on nopass +@all", *["-info"] * (not may_ask))
+    try:
+        with assent.Client() as client:
+            for number in range(3):  # django-rq makes a new client for each queue.
+                with client.transaction() as t, connect_redis(username="shop", password="any") as own:
+                    enlisted(t, own).rpush("mail", number)
+                    enlisted(t, own)
+    finally:
+        r.acl_deluser("shop")
+    assert (mails(r), len(asked)) == (list("012"), 1)
+
+
+def test_only_a_real_client_needs_to_reach_the_server(client, tmp_path):
+    absent = redis.Redis(unix_socket_path=str(tmp_path / "absent"), retry=None)
+    with assent.testing.Client().transaction() as t:
+        enlisted(t, absent)
+    with pytest.raises(assent.RolledBack, match="enlist"), client.transaction() as t:
+        with pytest.raises(redis.ConnectionError):
+            enlisted(t, absent)
+
+
 @pytest.mark.parametrize("count, size_bytes, trips", [(2000, 1, 1), (9, 100_000, 5), (2, 300_000, 2)])
 def test_commands_share_round_trips(client, r, conn, monkeypatch, count, size_bytes, trips):
     calls, execute = [], libtx().txn_exec_all_typed

@@ -86,6 +86,18 @@ def as_hook(function, *arguments):
 
 
 @once
+@pytest.mark.parametrize("library", ["rq", "celery"])
+def test_a_queue_on_another_server_rolls_back(site, r, stranger, library):
+    queue = rq.Queue(connection=stranger)
+    with celery.Celery(broker=stranger.url.replace("unix", "redis+socket", 1), set_as_current=False) as other:
+        with pytest.raises(assent.RolledBack, match="another server"), atomic("default") as t:
+            add("default", 1)
+            t.enlist("jobs", queue if library == "rq" else other)
+            queue.enqueue(send_mail, "lost") if library == "rq" else other.send_task("send_mail")
+    assert (count_jobs(r), count_jobs(stranger), balances()[0]) == (0, 0, 1000)
+
+
+@once
 def test_rq(site, r):
     queue, now = rq.Queue(connection=r), datetime.datetime.now(datetime.UTC)
     with failing(atomic("default")) as t:

@@ -3,6 +3,7 @@
 import dataclasses
 import threading
 from collections.abc import Callable, Iterator, Sequence
+from typing import NamedTuple
 
 from .._native.libtx import TxnStatement
 from .._native.rows import Parameter, encode_parameters, make_statement
@@ -22,6 +23,13 @@ class Command:
     run_directly: Callable[[], object] | None = None  # for `assent.testing`; the result may be awaitable
 
 
+class Server(NamedTuple):
+    """A Redis server that the program takes for the resource's."""
+
+    resource: str
+    address: tuple[str, ...]
+
+
 def make_command(resource: str, name: str, parameters: Sequence[Parameter]) -> Command:
     arguments = [data for _, data in encode_parameters(parameters)]
     if None in arguments:
@@ -38,6 +46,8 @@ class Outbox:
         self._is_closed = False
         self._entries: list[tuple[Command, Callable[[], bool]]] = []
         self._databases: dict[str, int] = {}
+        self.run_ids: dict[Server, str] = {}  # for the agents to compare with those of their own servers
+        self.sent_servers: list[Server] = []  # those whose run_id is in a statement of `make_rounds()`
 
     def __len__(self) -> int:
         return len(self._entries)
@@ -46,6 +56,15 @@ class Outbox:
         if self._databases.setdefault(resource, number) != number:
             raise UsageError(f"{resource}: this client uses Redis's database {number}, but another one in the "
                              f"transaction uses {self._databases[resource]}. Each needs a resource of its own")
+
+    def note_server(self, server: Server, run_id: str) -> None:
+        if self._find_run_id(server.resource) not in (None, run_id):
+            raise UsageError(f"{server.resource}: this Redis client leads to another server than an earlier "
+                             "one in the transaction. Each server needs a resource of its own")
+        self.run_ids[server] = run_id
+
+    def _find_run_id(self, resource: str) -> str | None:
+        return next((each for server, each in list(self.run_ids.items()) if server.resource == resource), None)
 
     def add(self, command: Command) -> None:
         has_survived = always if self._is_closed else self._savepoints.watch_framework()
@@ -72,16 +91,22 @@ class Outbox:
         queues: dict[str, list[Command]] = {}
         for command in commands:
             queues.setdefault(command.resource, []).append(command)
-        batches = {name: list(_make_batches(own, self._databases.get(name))) for name, own in queues.items()}
+        self.sent_servers = [server for server in self.run_ids if server.resource in queues]
+        batches = {name: list(_make_batches(own, self._make_check(name))) for name, own in queues.items()}
         for left in range(max(map(len, batches.values()), default=0), 0, -1):
             yield {name: make_statement(name, "PIPELINE", own[-left])
                    for name, own in batches.items() if len(own) >= left}, left == 1
 
+    def _make_check(self, resource: str) -> list[Parameter]:
+        """Return the SELECT with which the agent compares the program's database and server with its own."""
+        words = [each for each in (self._databases.get(resource), self._find_run_id(resource))
+                 if each is not None]
+        return [len(words) + 1, "SELECT", *words] if words else []
 
-def _make_batches(commands: list[Command], database: int | None) -> Iterator[list[Parameter]]:
+
+def _make_batches(commands: list[Command], check: list[Parameter]) -> Iterator[list[Parameter]]:
     """Yield the values of PIPELINE statements. Each command is the number of its words, and then the words."""
-    batch: list[Parameter] = [] if database is None else [2, "SELECT", database]  # The agent checks it.
-    batch_bytes = 0
+    batch, batch_bytes = check, 0
     for command in commands:
         size_bytes = sum(len(word) + WORD_OVERHEAD_BYTES for word in command.arguments)
         if batch_bytes and batch_bytes + size_bytes > BATCH_BYTES:

@@ -1,12 +1,12 @@
 """What the integrations add to the core, which cannot import them."""
 
 import sys
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Any, TypeAlias
 
 from .._drivers import wrap_imported_drivers
 
-Enlist: TypeAlias = Callable[[Any, str, Any], None]  # takes the `Core`, the resource, and what to enlist
+Enlist: TypeAlias = Callable[[Any, str, Any], Awaitable[None]]  # takes the `Core`, resource, and what to enlist
 
 SENDERS: dict[tuple[str, str], Enlist] = {}  # by the module and class of what sends commands to Redis
 RUN_WATCHERS: list[Callable[[], None]] = []  # Each makes a framework report its statements to the runs.

@@ -759,7 +759,7 @@ class Core(abc.ABC):
             self._check_idle()
         elif sentry is None and (enlist_sender := find_sender(connection)):
             self._check_idle()
-            enlist_sender(self, resource, connection)
+            await enlist_sender(self, resource, connection)
             self.outbox.resources.add(resource)
         else:
             self._refuse_blind_branch(resource)

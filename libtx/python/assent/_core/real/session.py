@@ -11,6 +11,7 @@ from ..._native.stats import Stats, read_stats
 from ...errors import UsageError
 from ..backend import Backend, Outcome, Snapshot
 from ..holder import Holder
+from ..outbox import Server
 from ..transaction import Core
 from .lock import LibtxHolder
 from .snapshot import LibtxSnapshot
@@ -47,6 +48,7 @@ class Session(Backend):
     def __init__(self, options: TxClientOptions) -> None:
         _pin_key_paths(options)
         self._options = options
+        self.settled_servers: set[Server] = set()  # An agent has accepted them, or they do not show their ids.
         # By process. An entry never changes, so threads agree on the first one.
         self._handles = {_SPARE: self._open(connects=False)}
         weakref.finalize(self, _close_all, self._handles)

@@ -289,6 +289,8 @@ class LibtxCore(Core):
         else:
             self.is_committed = commit and self._libtx.tx_result_of(code) == TX_RESULT_COMMITTED
             self.is_completed = commit and code == 0 and self.wait
+        if self.is_kept:
+            self.backend.settled_servers.update(self.outbox.sent_servers)
         if code and self.is_committed:  # Only log it, because an exception would invite a second run.
             _log.warning("%s", result.to_exception(self._read_id()))
         elif code and code != UsageError.code:

@@ -14,6 +14,7 @@ from ..._core.ambient import find_joined
 from ..._core.outbox import Command
 from ..._core.transaction import Core
 from ..._drivers.patches import Library, find_library
+from ..._native.runtime import run_now
 from ...errors import UsageError
 from ..request import refuse_task
 from .enlistments import Enlistment, add_enlistment, find_enlistment
@@ -75,7 +76,7 @@ def _divert_publishing(channel: Any, core: Core, resource: str) -> Callable[...,
     def publish_to_redis(*arguments: object, **options: object) -> None:
         with channel.conn_or_acquire() as client:
             pipeline = client.pipeline()
-            divert_pipeline(core, resource, pipeline)
+            run_now(divert_pipeline(core, resource, pipeline))
             pipeline.smembers = client.smembers  # reads an exchange's routes
             pipeline.execute = list  # Kombu batches the message with a queue's expiry time.
             with kombu.replacing(channel, "conn_or_acquire", lambda *_: contextlib.nullcontext(pipeline)):
@@ -155,7 +156,7 @@ def guard_apps() -> None:
         _install(app_class)
 
 
-def enlist_app(core: Core, resource: str, app: Any) -> None:
+async def enlist_app(core: Core, resource: str, app: Any) -> None:
     app = app.amqp.app  # `celery.current_app` is only a proxy.
     for name in "celery", "kombu":
         find_library(name).probe(_DIVERT_TASK, lambda: contextvars.Context().run(_try_diverting))

@@ -4,10 +4,19 @@ import functools
 import inspect
 from typing import Any, NoReturn
 
-from ..._core.outbox import Command
+from ..._core.outbox import Command, Server
 from ..._core.transaction import Core
 from ..._drivers.patches import find_library
+from ..._drivers.sentry import finish
 from ...errors import UsageError
+
+
+def name_server(client: Any) -> tuple[str, ...]:
+    """Identify the client's server by its address, because django-rq makes a new client for each queue."""
+    pool = getattr(client, "connection_pool", None)
+    options = getattr(pool, "connection_kwargs", {})
+    return tuple(map(str, (getattr(pool, "service_name", None), options.get("path"), options.get("host"),
+                           options.get("port") or 6379, options.get("db") or 0)))
 
 
 class _Diversion:
@@ -38,10 +47,22 @@ class _Diversion:
         self.core.outbox.add(self.make_command(words))
         return self.pipeline
 
-    def run_directly(self, *words: object) -> object:
+    def run_directly(self, *words: object, raise_on_error: bool = True) -> object:
         plain = type(self.pipeline).pipeline(self.pipeline, transaction=False)
         plain.pipeline_execute_command(*words)
-        return plain.execute()
+        return plain.execute(raise_on_error)
+
+    async def identify_server(self) -> None:
+        """Read the server's run_id, unless the agent has accepted this address before."""
+        core, sentinels = self.core, getattr(self.pipeline.connection_pool, "sentinel_manager", None)
+        server = Server(self.resource, (*name_server(self.pipeline), repr(sentinels)))
+        if not core.is_real or server in core.backend.settled_servers or server in core.outbox.run_ids:
+            return
+        [reply] = await finish(self.run_directly("INFO", "server", raise_on_error=False))
+        if isinstance(reply, dict) and reply.get("run_id"):
+            core.outbox.note_server(server, str(reply["run_id"]))
+        else:  # An ACL or a proxy hides it.
+            core.backend.settled_servers.add(server)
 
     def refuse_execute(self, *_: object, **__: object) -> NoReturn:
         raise UsageError(f"{self.resource}: execute() cannot be used on a pipeline that has been enlisted, "
@@ -71,7 +92,7 @@ def _try_diverting(pipeline: Any) -> bool:
     return seen == [words for words, _ in spare.command_stack] == [("PING",)]
 
 
-def divert_pipeline(core: Core, resource: str, pipeline: Any) -> None:
+async def divert_pipeline(core: Core, resource: str, pipeline: Any) -> None:
     """Send the pipeline's commands to the transaction. If this raises, it has changed nothing."""
     if inspect.iscoroutinefunction(pipeline.reset) and not core.runtime.is_async:
         raise TypeError(f"{resource}: expected a synchronous pipeline, not one of redis.asyncio. Use "
@@ -86,6 +107,7 @@ def divert_pipeline(core: Core, resource: str, pipeline: Any) -> None:
         diversion.refuse_watch()
     adopted = [diversion.make_command(words) for words, _ in library.read(pipeline, "command_stack")]
     core.outbox.note_database(resource, int(pipeline.connection_pool.connection_kwargs.get("db") or 0))
+    await diversion.identify_server()
     diversion.install()
     pipeline.command_stack.clear()
     for command in adopted:

@@ -12,19 +12,12 @@ from typing import Any
 from ..._core.ambient import find_joined
 from ..._core.transaction import Core
 from ..._drivers.patches import find_library
+from ..._native.runtime import run_now
 from ..._rules.runs import find_enclosing
 from ...errors import UsageError
 from ..request import refuse_task
 from .enlistments import Enlistment, add_enlistment, find_enlistment
-from .pipeline import divert_pipeline, find_resource
-
-
-def _name_server(client: Any) -> tuple[str, ...]:
-    """Identify the client's server by its address, because django-rq makes a new client for each queue."""
-    pool = getattr(client, "connection_pool", None)
-    options = getattr(pool, "connection_kwargs", {})
-    return tuple(map(str, (getattr(pool, "service_name", None), options.get("path"), options.get("host"),
-                           options.get("port") or 6379, options.get("db") or 0)))
+from .pipeline import divert_pipeline, find_resource, name_server
 
 
 def _find_enlisted_queue(client: object) -> Enlistment | None:
@@ -32,7 +25,7 @@ def _find_enlisted_queue(client: object) -> Enlistment | None:
 
     A pipeline may serve other commands, so it counts only in a service, which would otherwise refuse the job.
     """
-    server = _name_server(client)
+    server = name_server(client)
     return find_enlistment(("queue", server)) or (find_enlistment(server) if find_joined() else None)
 
 
@@ -42,7 +35,7 @@ def _admit_job(client: object) -> Enlistment | None:
         enlistment.check_open("job")
         return enlistment
     refuse_task("a job of an RQ queue that is not enlisted", 'Call t.enlist("jobs", queue) first')
-    if (of_pipeline := find_enlistment(_name_server(client))) and of_pipeline.core is find_enclosing():
+    if (of_pipeline := find_enlistment(name_server(client))) and of_pipeline.core is find_enclosing():
         of_pipeline.core.gate.refuse_beside(f"{of_pipeline.resource}: a job of RQ beside the enlisted pipeline",
                                             "Enlist its queue, or pass that pipeline as pipeline=")
     return None
@@ -55,7 +48,7 @@ def _choose_pipeline(queue: Any, pipeline: object) -> object:
         raise UsageError(f"{enlistment.resource}: the job is not queued, because its pipeline is not enlisted "
                          "and would send it before the commit. Leave out pipeline=, or enlist it. A Group "
                          "cannot take part")
-    divert_pipeline(*enlistment, pipeline := queue.connection.pipeline())
+    run_now(divert_pipeline(*enlistment, pipeline := queue.connection.pipeline()))
     return pipeline
 
 
@@ -153,16 +146,16 @@ def guard_queues() -> None:
         _install(queue_class)
 
 
-def enlist_pipeline(core: Core, resource: str, pipeline: Any) -> None:
+async def enlist_pipeline(core: Core, resource: str, pipeline: Any) -> None:
     _import_if_installed()
     guard_queues()
-    divert_pipeline(core, resource, pipeline)
-    add_enlistment(core, resource, _name_server(pipeline))
+    await divert_pipeline(core, resource, pipeline)
+    add_enlistment(core, resource, name_server(pipeline))
 
 
-def enlist_queue(core: Core, resource: str, queue: Any) -> None:
-    enlist_pipeline(core, resource, queue.connection.pipeline())
-    add_enlistment(core, resource, ("queue", _name_server(queue.connection)))
+async def enlist_queue(core: Core, resource: str, queue: Any) -> None:
+    await enlist_pipeline(core, resource, queue.connection.pipeline())
+    add_enlistment(core, resource, ("queue", name_server(queue.connection)))
 
 
 def find_job_enlistment(function: Any) -> Enlistment | None:
