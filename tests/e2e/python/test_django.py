@@ -11,7 +11,7 @@ import assent
 import django_site
 import pytest
 from assent.django import atomic, get_client
-from banks import BANK_A, ISOLATION, admin, before_next, kill_session, python, sql
+from banks import BANK_A, BANK_M, ISOLATION, admin, before_next, kill_session, python, sql
 from blocks import failing
 from django.core.exceptions import SynchronousOnlyOperation
 from django.db import (DatabaseError, IntegrityError, InterfaceError, close_old_connections, connections,
@@ -346,6 +346,26 @@ def test_an_earlier_connection_of_the_driver_cannot_commit_alone(then):
             then()
     assert gains() == [0, 0, 0]
     assert_next_request_works()
+
+
+@once
+def test_an_earlier_connection_of_mariadb_takes_part():
+    connections["bank_m"].ensure_connection()
+    conn = connections["bank_m"].connection
+    cursor = conn.cursor()
+    with failing(atomic(*ALL)):
+        sql(conn, ADD)
+    with atomic(*ALL):
+        with failing(atomic("default")):
+            cursor.execute(ADD)
+        add("default", 1)
+        cursor.execute(ADD)
+        assert sql(admin(BANK_M), "SELECT balance FROM accounts WHERE id = 1") == 1000
+    with atomic(*ALL):
+        pass
+    assert gains() == [1, 0, 1]
+    cursor.execute(ADD)
+    assert gains() == [1, 0, 2]
 
 
 @once

@@ -11,6 +11,8 @@ from typing import Any, NamedTuple
 from django.db import DatabaseError, ProgrammingError, connections, transaction
 
 from ..._core.client import Transaction
+from ..._drivers import find_sentry_class
+from ..._drivers.link import unwrap
 from ..._drivers.patches import find_library
 from ..._drivers.sentry import read_sql
 from ..._native.system import is_quiet
@@ -156,6 +158,7 @@ class Database:
         self._positions: dict[str, int] = {}  # in the journal, by savepoint
         self._wanted_in: set[str] | None = None  # the savepoints around the program's set_rollback(True)
         self._hooks = contextlib.ExitStack()
+        self._driver_hooks = contextlib.ExitStack()  # until the first use
         # Insert it at the front, because Django removes others from the end.
         wrapper.execute_wrappers.insert(0, self._watch_statement)
         self._hooks.callback(wrapper.execute_wrappers.remove, self._watch_statement)
@@ -342,6 +345,7 @@ class Database:
         wrapper = self.wrapper
         self._found = type(wrapper), wrapper.connection, wrapper.autocommit
         self._switch_driver(autocommit=False)
+        self._watch_driver()
         del wrapper.connection
         wrapper.__class__ = _make_watching_class(wrapper.__class__)
         wrapper.assent_database = self
@@ -352,10 +356,24 @@ class Database:
         wrapper = self.wrapper
         wrapper.__class__, wrapper.connection, wrapper.autocommit = self._found
         del wrapper.assent_database
+        self._driver_hooks.close()
         self._switch_driver(autocommit=True)
 
+    def _watch_driver(self) -> None:
+        """Count a statement that bypasses Django as the first use of MariaDB, or it would commit at once."""
+        def send(name: str, /, *arguments: object, **options: object) -> object:
+            self.activate()
+            return getattr(connection, name)(*arguments, **options)
+
+        if self.wrapper.vendor == "mysql" and (driver := find_sentry_class(self.found_connection)):
+            connection = unwrap(self.found_connection, driver.plain_method)
+            library = find_library(driver.library_name)
+            for name in driver.sql_methods:
+                self._driver_hooks.enter_context(
+                    library.replacing(connection, name, functools.partial(send, name)))
+
     def _switch_driver(self, autocommit: bool) -> None:
-        """Keep a statement that bypasses Django from committing. On MariaDB this would cost round trips."""
+        """Keep a statement that bypasses Django from committing on PostgreSQL."""
         wrapper, connection = self.wrapper, self.found_connection
         if self._is_in_test or wrapper.vendor != "postgresql" or connection is None:
             return
