@@ -1,19 +1,23 @@
 """Django's writes and blocks never commit beside a transaction."""
 
 import contextlib
+import types
+from unittest import mock
 
 import assent
 import django_site
 import pytest
 from assent.django import atomic
-from banks import BANK_A, admin, sql
+from banks import admin, sql
 from blocks import failing
+from django.apps import apps
+from django.contrib.sessions.base_session import AbstractBaseSession
 from django.core.cache import caches
 from django.db import IntegrityError, connections, transaction
 from django.http import HttpResponse
 from django.test import Client, override_settings
 from django.urls import path
-from django_site import ALL, Account, add, add_everywhere, gains, once
+from django_site import ALL, BANKS, Account, add, add_everywhere, gains, once
 
 site = django_site.site
 pytestmark = [once, pytest.mark.usefixtures("site")]
@@ -94,22 +98,55 @@ def test_an_alias_cannot_leave_its_transaction(use):
         use()
 
 
-def test_the_tables_for_caches_and_sessions_stay_allowed():
-    sql(admin(BANK_A), """CREATE TABLE memo (cache_key text PRIMARY KEY, value text, expires timestamp);
-                          CREATE TABLE django_session (session_key text, session_data text, expire_date date);
-                          GRANT ALL ON memo, django_session TO app""")
-    backend = {"BACKEND": "django.core.cache.backends.db.DatabaseCache", "LOCATION": "memo"}
-    try:
-        with override_settings(CACHES={"default": backend}, INSTALLED_APPS=["django.contrib.sessions"]):
-            from django.contrib.sessions.backends.db import SessionStore
-            with failing(atomic("bank_b")):
-                caches["default"].set("key", 1)
-                caches["default"].set("key", 2)
-                (session := SessionStore()).create()
-                session.delete()
-            assert caches["default"].get("key") == 2
-    finally:
-        sql(admin(BANK_A), "DROP TABLE memo, django_session")
+@pytest.fixture(params=["default", "bank_m"])
+def declared(request, monkeypatch):
+    """A declared alias that gets all models, and has tables for a cache and for sessions."""
+    alias, tables = request.param, ["memo", "django_session", "visits"]
+    monkeypatch.setitem(connections[alias].settings_dict, "ASSENT_RESOURCE", "unused")
+    conn = admin(BANKS[alias])
+    moment = "timestamp" if alias == "default" else "datetime"
+    sql(conn, f"CREATE TABLE memo (cache_key varchar(99) PRIMARY KEY, value text, expires {moment})")
+    for table in tables[1:]:
+        sql(conn, f"CREATE TABLE {table} (session_key text, session_data text, expire_date {moment})")
+    if alias == "default":
+        sql(conn, f"GRANT ALL ON {', '.join(tables)} TO app")
+    router = types.SimpleNamespace(db_for_read=lambda *_, **__: alias, db_for_write=lambda *_, **__: alias)
+    with override_settings(DATABASE_ROUTERS=[router]):
+        yield alias
+    sql(conn, f"DROP TABLE {', '.join(tables)}")
+
+
+def test_a_caches_table_stays_allowed(declared):
+    backend = {"BACKEND": "django.core.cache.backends.db.DatabaseCache", "LOCATION": "memo",
+               "OPTIONS": {"MAX_ENTRIES": 3}}
+    with override_settings(CACHES={"default": {"BACKEND": "absent.Cache"}, "memo": backend}):
+        cache = caches["memo"]
+        with failing(atomic("bank_b")):
+            cache.set_many(dict.fromkeys("abcdefg", 1))  # It culls.
+            cache.clear()
+            assert cache.add("key", 1) and cache.touch("key") and not cache.delete("other")
+            cache.incr("key")
+        assert cache.get("key") == 2
+
+
+@pytest.mark.parametrize("is_custom", [False, True])
+def test_a_table_for_sessions_stays_allowed(declared, is_custom):
+    with override_settings(INSTALLED_APPS=["django.contrib.sessions"]):
+        from django.contrib.sessions.backends.db import SessionStore
+        session = SessionStore()
+        if is_custom:
+            class Visit(AbstractBaseSession):
+                class Meta:
+                    app_label, db_table = "sessions", "visits"
+
+            del apps.all_models["sessions"]["visit"]
+            session.model = Visit
+        with mock.patch.dict(apps.all_models["sessions"], visit=session.model), failing(atomic("bank_b")):
+            apps.clear_cache()
+            session["seen"] = True
+            session.save()
+            session.cycle_key()
+        assert session.exists(session.session_key)
 
 
 def test_a_request_may_leave_an_alias_out(monkeypatch):

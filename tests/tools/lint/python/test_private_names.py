@@ -9,7 +9,8 @@ import pytest
 PACKAGE = pathlib.Path(__file__).parents[4] / "libtx/python/assent"
 TREES = {path: ast.parse(path.read_text()) for path in PACKAGE.rglob("*.py")}
 PRIVATE = re.compile(r"_(?!_\w+__$)\w+")
-DOCUMENTED = {"_thread", "_current_frames", "_fields", "_make", "_replace", "_asdict"}  # in Python's manual
+# These are in Python's manual, and `_meta` is in Django's.
+DOCUMENTED = {"_thread", "_current_frames", "_fields", "_make", "_replace", "_asdict", "_meta"}
 # Django's public decorator non_atomic_requests() leaves this mark on a view, and nothing public reads it.
 # If SQLAlchemy drops its flag or its pool's limit, that costs only speed.
 EXCEPTIONS = {("requests.py", "_non_atomic_requests"), ("watch.py", "_has_events"),

@@ -4,11 +4,13 @@ It also reports each statement's alias to `retry()`, and the statement too if ps
 Django's execute wrappers would cover only one thread.
 """
 
+import contextlib
 import functools
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
+from django.apps import apps
 from django.conf import settings
 from django.core.cache.backends.db import BaseDatabaseCache
 from django.db.backends.base.base import BaseDatabaseWrapper
@@ -23,15 +25,25 @@ from ..._rules.sql import changes_rows
 from ..request import find_request
 from .settings import VENDORS
 
+_SESSION_FIELDS = "session_key", "session_data", "expire_date"
+
 COVERED: set[int] = set()  # the id() of each of Django's connections that is in a block of ours
 
 
+def _list_exempt_tables() -> Iterator[str]:
+    """Yield the tables for caches and sessions. Not every model for sessions has Django's base class."""
+    for cache in settings.CACHES.values():
+        with contextlib.suppress(ImportError):  # Django imports a backend only at its first use.
+            if issubclass(import_string(cache["BACKEND"]), BaseDatabaseCache):
+                yield cache["LOCATION"]
+    for model in apps.get_models():
+        if all(hasattr(model, name) for name in _SESSION_FIELDS):
+            yield model._meta.db_table
+
+
 def _writes_cache_or_session(wrapper: Any, text: str) -> bool:
-    tables = ["django_session"]
-    tables += [cache["LOCATION"] for cache in settings.CACHES.values()
-               if issubclass(import_string(cache["BACKEND"]), BaseDatabaseCache)]
-    return text.startswith(tuple(f"{verb} {wrapper.ops.quote_name(table)}" for table in tables
-                                 for verb in ("INSERT INTO", "UPDATE", "DELETE FROM")))
+    return any(text.startswith(f"{verb} {wrapper.ops.quote_name(table)}") for table in _list_exempt_tables()
+               for verb in ("INSERT INTO", "UPDATE", "DELETE FROM"))
 
 
 def _refuse_write(wrapper: Any, sql: object) -> None:
