@@ -14,6 +14,7 @@ from django.apps import apps
 from django.contrib.sessions.base_session import AbstractBaseSession
 from django.core.cache import caches
 from django.db import IntegrityError, connections, transaction
+from django.db.models import signals
 from django.http import HttpResponse
 from django.test import Client, override_settings
 from django.urls import path
@@ -171,3 +172,70 @@ def test_a_handlers_block_commits_with_the_senders():
         with assent.outside(), atomic("bank_m"):
             add("bank_m", 1)
     assert gains() == [0, 0, 1]
+
+
+@pytest.fixture
+def handle():
+    """Connect a handler that pays into bank_b, in a block that names the given aliases too."""
+    def pay(**_):
+        with atomic("bank_b", *named):
+            add("bank_b", 1)
+
+    named = []
+    signals.post_save.connect(pay, Account)
+    yield named.extend
+    signals.post_save.disconnect(pay, Account)
+
+
+def create(number):
+    Account.objects.get_or_create(id=number, defaults={"balance": 0})
+
+
+def list_new():
+    return list(Account.objects.filter(id__gt=100).values_list("id", flat=True))
+
+
+@pytest.mark.parametrize("named", [[], ["default"]])
+def test_a_handlers_block_adopts_a_write_inside_a_transaction(handle, named):
+    handle(named)
+    with failing(atomic("bank_b")):
+        create(101)
+    with atomic("bank_b"):
+        create(102)
+        add("default", 1)
+    assert (list_new(), gains()) == ([102], [1, 1, 0])
+
+
+def test_djangos_block_is_refused_unless_it_is_adopted():
+    with pytest.raises(assent.RolledBack, match="outside"), atomic("bank_b"):
+        add("bank_b", 1)
+        with pytest.raises(assent.UsageError, match="default: "), transaction.atomic():
+            create(101)
+    with pytest.raises(assent.UsageError, match="default: "), atomic("bank_b"):
+        with transaction.atomic(durable=True):
+            add("default", 1)
+            pytest.fail("written")
+    with transaction.atomic(), pytest.raises(assent.UsageError, match="default: "):
+        with assent.outside(), atomic("bank_b"):
+            add("default", 1)
+    with atomic("bank_b"):
+        with failing(transaction.atomic()):
+            create(102)
+        with transaction.atomic():
+            list_new()
+        add("bank_b", 10)
+    assert (list_new(), gains()) == ([], [0, 10, 0])
+
+
+def test_a_handlers_block_adopts_an_alias_beside_djangos_own_transaction(handle, monkeypatch):
+    def work(number):
+        with transaction.atomic("bank_m"):
+            create(number)
+            add("default", 1)
+
+    monkeypatch.setitem(connections["bank_m"].settings_dict, "ASSENT_ATOMIC", True)
+    with failing(transaction.atomic()):
+        work(101)
+    with transaction.atomic():
+        work(102)
+    assert (list_new(), gains()) == ([102], [1, 1, 0])

@@ -20,7 +20,7 @@ from ..._rules.runs import has_left, is_outside
 from ...errors import Error, Hazard, RolledBack, UsageError
 from .database import (CANNOT_LEAVE, Database, Entry, count_test_blocks, find_start, is_in_djangos_block,
                        is_in_transaction)
-from .outside import COVERED
+from .outside import CANDIDATES, COVERED
 from .settings import USE_TESTING_CLIENT, VENDORS, begins_branches, find_resource, get_client
 from .transaction import NO_END, LazyTransaction
 
@@ -340,10 +340,17 @@ def find_work() -> _Work | None:
     return None if work is None or has_left(work.transaction._core) else work
 
 
-def _list_open_aliases() -> list[str]:
-    """Return the aliases with ASSENT_RESOURCE that are in Django's own block, such as a signal's sender."""
-    return [wrapper.alias for wrapper in connections.all(initialized_only=True)
-            if "ASSENT_RESOURCE" in wrapper.settings_dict and is_in_djangos_block(wrapper)]
+def _list_open_aliases(work: _Work | None) -> list[str]:
+    """Return the aliases with ASSENT_RESOURCE that are in Django's own block, such as a signal's sender.
+
+    The program's first block of ours adopts them all. A later one adopts only those that have written.
+    """
+    wrappers = [wrapper for wrapper in connections.all(initialized_only=True)
+                if "ASSENT_RESOURCE" in wrapper.settings_dict]
+    if work is None or work.is_djangos:
+        return [wrapper.alias for wrapper in wrappers if is_in_djangos_block(wrapper) and not is_outside()]
+    return [wrapper.alias for wrapper in wrappers if (candidate := CANDIDATES.get(id(wrapper)))
+            and candidate.has_written and candidate.gate is work.transaction._core.gate]
 
 
 def begin_work(aliases: Sequence[str], name: str | None, enter: Entry | None = None) -> _Work:
@@ -396,9 +403,9 @@ class atomic:
         work = find_work()
         if self._is_durable and (work or any(is_in_djangos_block(connections[alias]) for alias in aliases)):
             raise RuntimeError("a durable atomic() cannot be nested within another atomic()")
+        if not self._is_durable:
+            aliases = list(dict.fromkeys([*aliases, *_list_open_aliases(work)]))
         if work is None:
-            if not (self._is_durable or is_outside()):
-                aliases = list(dict.fromkeys([*aliases, *_list_open_aliases()]))
             work = begin_work(aliases, self._name)
             if self._is_request:  # Django wraps the view in one alias after the other, and in no further ones.
                 work.transaction._core.gate.order.resources.reverse()

@@ -5,10 +5,11 @@ Django's execute wrappers would cover only one thread.
 """
 
 import contextlib
+import dataclasses
 import functools
 import sys
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, NoReturn
 
 from django.apps import apps
 from django.conf import settings
@@ -20,6 +21,7 @@ from django.utils.module_loading import import_string
 from ..._drivers.patches import find_library
 from ..._drivers.psycopg2_sentry import Psycopg2Sentry
 from ..._drivers.sentry import SENTRIES, read_sql
+from ..._rules.gate import Gate
 from ..._rules.runs import find_enclosing, find_source, list_watching, note_end
 from ..._rules.sql import changes_rows
 from ..request import find_request
@@ -27,7 +29,21 @@ from .settings import VENDORS
 
 _SESSION_FIELDS = "session_key", "session_data", "expire_date"
 
+
+@dataclasses.dataclass
+class Candidate:
+    """Django's own block, opened inside a transaction on an alias that takes no part.
+
+    A handler's block may still adopt it, so its writes are refused only at its end.
+    """
+
+    gate: Gate
+    depth: int  # the length of savepoint_ids in it
+    has_written: bool = False
+
+
 COVERED: set[int] = set()  # the id() of each of Django's connections that is in a block of ours
+CANDIDATES: dict[int, Candidate] = {}  # by the id() of Django's connection
 
 
 def _list_exempt_tables() -> Iterator[str]:
@@ -46,7 +62,12 @@ def _writes_cache_or_session(wrapper: Any, text: str) -> bool:
                for verb in ("INSERT INTO", "UPDATE", "DELETE FROM"))
 
 
-def _refuse_write(wrapper: Any, sql: object) -> None:
+def refuse_write(gate: Gate, alias: str) -> NoReturn:
+    gate.refuse_beside(f"{alias}: the write",
+                       "Name the alias in assent.django.atomic(), and write in that block's thread")
+
+
+def _check_write(wrapper: Any, sql: object) -> None:
     """Leave a joined request alone, which refuses every stray statement."""
     if not (block := find_enclosing()) or find_request():
         return
@@ -54,8 +75,9 @@ def _refuse_write(wrapper: Any, sql: object) -> None:
         return
     text = read_sql(sql, wrapper.connection)
     if changes_rows(text, wrapper.vendor == "postgresql") and not _writes_cache_or_session(wrapper, text):
-        block.gate.refuse_beside(f"{wrapper.alias}: the write",
-                                 "Name the alias in assent.django.atomic(), and write in that block's thread")
+        if not (candidate := CANDIDATES.get(id(wrapper))) or candidate.gate is not block.gate:
+            refuse_write(block.gate, wrapper.alias)
+        candidate.has_written = True
 
 
 def _is_psycopg2(connection: object) -> bool:
@@ -65,7 +87,7 @@ def _is_psycopg2(connection: object) -> bool:
 def _watch_statements(execute: Callable[..., object]) -> Callable[..., object]:
     def run(cursor: Any, sql: object, *arguments: object, **options: object) -> object:
         if id(cursor.db) not in COVERED and "ASSENT_RESOURCE" in cursor.db.settings_dict:
-            _refuse_write(cursor.db, sql)
+            _check_write(cursor.db, sql)
         # Skip SQLite, whose connections allow no weak reference.
         if list_watching() and cursor.db.vendor in VENDORS and (connection := cursor.db.connection) is not None:
             find_source(connection).origin = alias = find_source(cursor.db.alias)
