@@ -868,8 +868,48 @@ def test_an_inherited_role_or_variable_is_refused(run, banks, statements, is_inh
         with banks.sync_b.connect() as second:
             second.execute(text("SELECT 1"))
 
-    event.listen(banks.sync_b, "reset", lambda *_: None)
+    event.listen(banks.sync_b, "reset", lambda conn, *_: execute_raw(conn, "SELECT 1"))
     assert is_refused(run(work)) == is_inherited
+
+
+class Meter:
+    """Its listeners only observe, like those of OpenTelemetry."""
+
+    count = 0
+
+    def count_event(self, conn, record, proxy=None):
+        self.count += 1
+
+    def note_event(self, conn, record, proxy=None):
+        record.info["count"] = self.count
+
+
+@once
+@pytest.mark.parametrize("listener", ["count_event", "note_event"])
+@pytest.mark.parametrize("events", ["checkin", "reset", "checkin checkout reset"])
+def test_a_listener_that_only_observes_resets_nothing(run, banks, events, listener):
+    def work(session):
+        with banks.sync_b.begin() as first:
+            first.execute(text("SET lock_timeout = '7s'"))
+        seen.append(banks.execute(session, "SHOW lock_timeout").scalar())
+        pay(session)
+
+    seen = []
+    banks.sync_b.pool.dispatch.checkin.clear()  # the fixture's
+    for name in events.split():
+        event.listen(banks.sync_b, name, getattr(Meter(), listener))
+    assert (run(work).error, seen, banks.balances()) == (None, ["7s"], MOVED)
+
+
+@once
+def test_a_reset_is_allowed_if_no_listener_chooses_a_tenant(run, banks):
+    def work(session):
+        with banks.sync_b.connect():
+            pay(session)
+
+    event.listen(banks.sync_b, "checkin", lambda conn, *_: execute_raw(conn, "RESET ROLE; RESET ALL"))
+    event.listen(banks.sync_b, "checkout", Meter().count_event)
+    assert (run(work).error, banks.balances()) == (None, MOVED)
 
 
 @once

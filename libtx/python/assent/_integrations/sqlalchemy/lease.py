@@ -127,15 +127,14 @@ class Lease:
             with self._branch.tenants.watching_listener(self._user, None):
                 try:
                     listener(*arguments)
-                except Exception:
-                    warn_once("a pool's listener has failed on the driver's own connection, which it needs but "
-                              "cannot commit in a joined request. Use that object only in a `connect` listener")
-                    raise
+                except Exception as error:
+                    self._turns.request.note_failure(error)
+                    self._branch.refuse(_LISTENER_FAILED)
 
-    def finish_set_up(self, has_skipped_listener: bool) -> None:
-        """Refuse a RESET ALL if no tenant's name is known, because some session would lose or inherit one."""
+    def finish_set_up(self, has_skipped_listener: bool, may_choose_tenant: bool = False) -> None:
+        """Refuse a RESET ALL if a listener may choose tenants under an unknown name, which it would miss."""
         tenants = self._branch.tenants
-        if tenants.has_undone_reset and tenants.list_reset_by("RESET") == ["search_path"]:
+        if may_choose_tenant and tenants.has_undone_reset and tenants.list_reset_by("RESET") == ["search_path"]:
             self._branch.refuse(_RESET_SHARED)
         if has_skipped_listener or tenants.has_narrowed_reset:
             self._leftovers = tenants.list_leftovers()

@@ -1,7 +1,11 @@
 """Runs a pool's listeners for each further user of a branch, because they may choose its tenant."""
 
+import dis
+import functools
 import inspect
+import itertools
 from collections.abc import Callable
+from types import CodeType
 from typing import Any, Self
 
 from ..._drivers.patches import find_library
@@ -60,6 +64,26 @@ def _list_listeners(pool: Any, lease_pool: Any, event: str) -> list[Callable[...
     return [each for each in getattr(pool.dispatch, event) if each not in getattr(lease_pool.dispatch, event)]
 
 
+@functools.lru_cache
+def _uses_arguments(code: CodeType, is_method: bool) -> bool:
+    """False if it only reads their `info`, or does not touch them at all."""
+    arguments = inspect.getargs(code)
+    parameters = {*arguments.args[is_method:], arguments.varargs, arguments.varkw}
+    for step, following in itertools.pairwise(dis.get_instructions(code)):
+        if step.opcode in dis.haslocal or step.opcode in dis.hasfree:
+            names = step.argval if isinstance(step.argval, tuple) else (step.argval,)
+            reads_info = following.opname == "LOAD_ATTR" and following.argval in ("info", "record_info")
+            if parameters.intersection(names[:-1] if reads_info else names):
+                return True
+    return False
+
+
+def _may_send(listeners: list[Callable[..., object]]) -> bool:
+    """False if they certainly only observe, as for metrics. Read their code, because a trial has effects."""
+    codes = [(getattr(each, "__code__", None), inspect.ismethod(each)) for each in listeners]
+    return any(code is None or _uses_arguments(code, is_method) for code, is_method in codes)
+
+
 def repeat_checkout(pool: Any, lease_pool: Any, branch: Branch, pooled: Any) -> None:
     """Report a `checkin` first, because listeners that count connections expect the two to alternate.
 
@@ -67,9 +91,10 @@ def repeat_checkout(pool: Any, lease_pool: Any, branch: Branch, pooled: Any) -> 
     """
     if branch.invalidated:
         return
-    has_resets = bool(_list_listeners(pool, lease_pool, "reset"))
+    has_resets = _may_send(_list_listeners(pool, lease_pool, "reset"))
     if not (checkouts := _list_listeners(pool, lease_pool, "checkout")):
-        pooled.dbapi_connection.finish_set_up(has_resets or bool(_list_listeners(pool, lease_pool, "checkin")))
+        has_resets |= _may_send(_list_listeners(pool, lease_pool, "checkin"))
+        pooled.dbapi_connection.finish_set_up(has_resets)
         return
     record = find_library("sqlalchemy").read(branch.connection, "_connection_record")
     conn = _Connection(lease := pooled.dbapi_connection, branch.conn)
@@ -84,7 +109,7 @@ def repeat_checkout(pool: Any, lease_pool: Any, branch: Branch, pooled: Any) -> 
         for listener in checkouts:
             if inspect.getmodule(listener) in keyed or not _try_stand_in(listener, conn, record, pooled):
                 lease.call_unseen(listener, branch.conn, record, branch.connection)
-        lease.finish_set_up(has_resets)
+        lease.finish_set_up(has_resets, _may_send(checkouts))
         if "autocommit" in vars(conn):
             lease.commit()
     except BaseException:
