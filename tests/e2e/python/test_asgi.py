@@ -965,7 +965,7 @@ def test_a_listeners_query_is_no_write(client, run, banks):
 
 
 @once
-def test_a_listener_commits_only_on_the_stand_in(run, banks, caplog):
+def test_a_listener_commits_only_on_the_stand_in(run, banks):
     def limit_time(conn, *_):
         with conn:
             execute_raw(conn, "SET statement_timeout = '5min'")
@@ -974,8 +974,29 @@ def test_a_listener_commits_only_on_the_stand_in(run, banks, caplog):
     assert (run(pay).error, banks.balances()) == (None, MOVED)
     event.listen(banks.sync_b, "checkout",
                  lambda conn, *_: (psycopg2.extensions.quote_ident("name", conn), conn.commit()))
-    assert (run(pay).status, banks.balances()) == (500, MOVED)
-    assert "only in a `connect` listener" in caplog.text
+    assert_refused(run(pay), 500, "only in a `connect` listener")
+    assert banks.balances() == MOVED
+
+
+@once
+def test_a_failed_listener_leaves_its_tenant_to_no_other_session(run, banks):
+    def choose(conn, *_):
+        execute_raw(conn, f"SET search_path TO {psycopg2.extensions.quote_ident(schemas[-1], conn)}")
+        conn.commit()
+
+    def work(_):
+        with banks.sync_b.connect() as first:
+            schemas.append("pg_catalog")
+            with contextlib.suppress(Exception):
+                banks.sync_b.connect()
+            schemas.pop()
+            seen.append(first.scalar(text("SELECT current_schema")))
+
+    schemas, seen = ["public"], []
+    event.listen(banks.sync_b, "checkout", choose)
+    answer = run(work)
+    assert seen == []
+    assert "only in a `connect` listener" in answer.error.text
 
 
 @once

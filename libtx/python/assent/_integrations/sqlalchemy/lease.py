@@ -2,7 +2,6 @@
 
 import contextlib
 import functools
-import logging
 import re
 from collections.abc import Callable, Iterator
 from typing import Any, Self
@@ -27,12 +26,9 @@ _WHOLE_RESET = re.compile(
 _RESET_SHARED = ("a pool's listener has reset the settings that another open session shares in a joined "
                  "request. Close that session first, or SET a tenant at every checkout, even an empty one. In "
                  "place of an SQL function that sets it, use SET LOCAL in each transaction")
+_LISTENER_FAILED = ("a pool's listener has failed on the driver's own connection, which a joined request "
+                    "shares and cannot commit. Use that object only in a `connect` listener")
 POLL_MS = 2
-
-
-@functools.cache
-def warn_once(text: str) -> None:
-    logging.getLogger("assent").warning("%s", text)
 
 
 def pause(runtime: Runtime) -> None:
@@ -120,7 +116,10 @@ class Lease:
             pause(self._turns.runtime)
 
     def call_unseen(self, listener: Callable[..., object], *arguments: object) -> None:
-        """Call a pool's listener whose statements bypass the lease."""
+        """Call a pool's listener whose statements bypass the lease.
+
+        Its failure forbids the vote, because the other users would keep what it has set until then.
+        """
         with self._turns.using(self._branch.resource):
             self._branch.check_usable()
             self._branch.switch_settings(self._user, "")
