@@ -35,13 +35,18 @@ async function hasKey(key) {
   return String(reply) === ':1\r\n';
 }
 
-test('the guard commits after the other database, and before a job', async () => {
-  const key = `order-${process.pid}`, before = await bankB.balance(ID), pool = bankA.makePool();
-  let seen;
-  pool.on('connect', raw => {
-    const query = raw.query.bind(raw), look = async () => (seen = [await bankB.balance(ID), await hasKey(key)]);
+/** Returns a pool of bank_a that awaits `look()` before each commit. */
+function makeWatchedPool(look) {
+  return bankA.makePool().on('connect', raw => {
+    const query = raw.query.bind(raw);
     raw.query = (...args) => (args[0].text?.startsWith('COMMIT') ? look().then(() => query(...args)) : query(...args));
   });
+}
+
+test('the guard commits after the other database, and before a job', async () => {
+  const key = `order-${process.pid}`, before = await bankB.balance(ID);
+  let seen;
+  const pool = makeWatchedPool(async () => (seen = [await bankB.balance(ID), await hasKey(key)]));
   await client.transaction(async t => {
     await t.execute('jobs', 'SET', [key, 'x']);
     await (await t.connect(bankA.resource, pool)).query(`${LOCK}; ${WRITE}`);
@@ -50,17 +55,37 @@ test('the guard commits after the other database, and before a job', async () =>
   assert.deepEqual([...seen, await hasKey(key)], [before + 1, false, true]);
 });
 
-/** A step is a bank's letter and a statement, or `last`. Returns the letters of the marked banks. */
-async function findMarked(context, steps) {
+test('the guard commits after a called service', async () => {
+  const service = makeClient(), before = await bankB.balance(ID);
+  let seen;
+  const pool = makeWatchedPool(async () => (seen = await bankB.balance(ID)));
+  const write = async t => (await t.connect(bankB.resource, bankB.pool)).query(WRITE);
+  await client.transaction(async t => {
+    await (await t.connect(bankA.resource, pool)).query(`${LOCK}; ${WRITE}`);
+    const call = t.call('stock');
+    call.accept((await service.join(call.context, write)).vote);
+  });
+  assert.equal(seen, before + 1);
+});
+
+/** A step is a bank's letter and a statement, or `last`, or else one of the calls. Returns the letters of the marked banks. */
+async function findMarked(context, steps, isService = false) {
   const testing = new TestingClient(), marked = [], banks = { a: bankA, b: bankB, m: bankM };
   const { StandIn } = await import('../../../build/node/testing/backend.js');
   const { mock } = context.mock.method(Object.getPrototypeOf(new StandIn(false).makeTransaction()), 'commitLast', resource => marked.push(resource.at(-1)));
-  await testing.transaction(async t => {
+  const work = async t => {
+    const calls = { export: () => t.export('stock'), named: () => t.execute('other', 'increment') };
     for (const step of steps) {
+      if (step in calls) {
+        await calls[step]();
+        continue;
+      }
       const { resource, pool } = banks[step[0]], connection = await t.connect(resource, pool), sql = step.slice(2);
       await (sql === 'last' ? t.commitLast(resource) : connection.query(sql));
     }
-  });
+  };
+  const callService = async call => call.accept((await testing.join(call.context, work)).vote);
+  await testing.transaction(isService ? t => callService(t.call('stock')) : work);
   mock.restore();
   return marked.join('');
 }
@@ -69,6 +94,9 @@ for (const [name, expected, ...steps] of [
   ['blind writes mark nothing', '', `a ${WRITE}`, `b ${WRITE}`, `m ${WRITE}`],
   ['a read before the writes marks nothing', '', `b ${READ}`, `a ${WRITE}`, `a ${READ}`, `b ${WRITE}`],
   ['a lone writer is not marked', '', `a ${LOCK}`, `a ${WRITE}`, `b ${READ}`],
+  ['a service counts as a second writer', 'a', `a ${LOCK}`, `a ${WRITE}`, 'export'],
+  ['a named statement counts as a second writer', 'a', `a ${LOCK}`, `a ${WRITE}`, 'named'],
+  ['a blind write beside a service marks nothing', '', `a ${WRITE}`, 'export'],
   ['a branch that only locks is not marked', '', `m ${LOCK}`, `a ${WRITE}`, `b ${WRITE}`],
   ["a driver's own queries are no reads", '', `a ${WRITE}`, 'b SELECT 1', 'b SELECT oid FROM pg_catalog.pg_type LIMIT 1', `b ${WRITE}`],
   ['a write after WITH or a comment guards', 'ab', `a WITH x AS (SELECT 1) ${WRITE}`, `b /* c */ ${WRITE}`, `m ${READ}`, `m ${WRITE}`],
@@ -78,3 +106,5 @@ for (const [name, expected, ...steps] of [
 ]) {
   test(name, async context => assert.equal(await findMarked(context, steps), expected));
 }
+
+test("a service's caller counts as a second writer", async context => assert.equal(await findMarked(context, [`a ${LOCK}`, `a ${WRITE}`], true), 'a'));

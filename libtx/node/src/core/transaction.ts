@@ -90,6 +90,7 @@ export class Transaction {
     this.#findSource = findSource;
     const origin = findOrigin();
     this.#gate = new Gate(error => findOrigin() === origin && allowUnhandled(error));
+    this.#gate.order.hasUnseenWriter = this.isJoined;
     this.#guard = new Guard(this.#gate, () => this.#backend.findDeadlock());
     this.#taker = new Taker(this.#gate);
   }

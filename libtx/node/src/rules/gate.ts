@@ -331,6 +331,7 @@ export class Gate {
   /** Notes a call to a service, or an export. */
   noteCall(): void {
     this.#remoteCount++;
+    this.order.hasUnseenWriter = true;
     if (this.passedLocks.size > 0) this.forbidCommit(HOW_TO_KEEP_LOCKS);
     this.history.noteLastingWrite();
   }

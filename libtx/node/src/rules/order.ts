@@ -7,6 +7,8 @@ const MAY_LOCK = /\bfor\b|lock/i;
 export class CommitOrder {
   /** The program has marked a branch itself. */
   isChosen = false;
+  /** A service, a caller, or an agent's named statement or command may have written. */
+  hasUnseenWriter = false;
   /** The resources that may have written. */
   readonly #writers = new Set<string>();
   /** The resources that hold the locks of written rows, and do not guard yet. */
@@ -25,10 +27,10 @@ export class CommitOrder {
     for (const holder of this.#holders) if (holder !== resource) this.#addGuard(holder);
   }
 
-  /** Notes a remote statement. Its dialect is unknown, and the text of a named one too. A single word is a command of Redis. */
+  /** Notes a remote statement, whose dialect is unknown. A single word is a statement's name, or a command of Redis. */
   noteRemote(resource: string, text: string): void {
-    if (/^[\w.]+$/.test(text)) return;
-    for (const dialect of ['postgresql', 'mysql'] as const) this.noteStatement(resource, text, dialect);
+    if (!/\s/.test(text)) this.hasUnseenWriter = true;
+    else for (const dialect of ['postgresql', 'mysql'] as const) this.noteStatement(resource, text, dialect);
   }
 
   #addGuard(resource: string): void {
@@ -36,10 +38,10 @@ export class CommitOrder {
     this.#guards.add(resource);
   }
 
-  /** Returns the resources to mark. If all writers guard, one must still commit first, and that is the latest guard. */
+  /** Returns the resources to mark. If several databases write and all guard, one must still commit first, and that is the latest guard. */
   chooseLast(): string[] {
-    if (this.isChosen) return [];
+    if (this.isChosen || this.#writers.size + Number(this.hasUnseenWriter) < 2) return [];
     const last = [...this.#guards].filter(resource => this.#writers.has(resource));
-    return last.length === this.#writers.size ? last.slice(0, -1) : last;
+    return last.length < Math.max(this.#writers.size, 2) ? last : last.slice(0, -1);
   }
 }

@@ -242,6 +242,7 @@ class StandInTransaction implements BackendTransaction {
   #handOver({ caller, isClosed }: StandInCall<StandInTransaction>): void {
     if (isClosed) throw new RolledBackError("rolled back: the caller's transaction is over");
     caller.#adopted.push(...this.#branches, ...this.#adopted);
+    for (const resource of this.#last) caller.#last.add(resource);
     caller.#commands.push(...this.#commands);
     caller.#senders.push(...this.#senders);
     this.decided = caller.#ended;
