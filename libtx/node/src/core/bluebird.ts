@@ -1,43 +1,81 @@
 /** Makes Bluebird keep each callback's scope. By itself it runs all callbacks of one tick in the scope of the first. */
+import { subscribe } from 'node:diagnostics_channel';
+import { UsageError } from '../errors';
 import { inScope, peekScope } from './context';
-import { shareWithAllVersions } from './copies';
+import { share, shareWithAllVersions } from './copies';
 
-type Callback = (this: unknown, ...args: unknown[]) => unknown;
-
-interface Util {
-  /** Bluebird passes each callback through it. */
-  contextBind?: (context: unknown, callback: unknown) => unknown;
-}
+type Method = (this: unknown, ...args: unknown[]) => unknown;
+type Methods = Record<string, Method | undefined>;
 
 const MAIN_FILE = /[\\/]bluebird[\\/]js[\\/]\w+[\\/]bluebird\.js$/;
 
-const seenFiles = shareWithAllVersions('Bluebird files', () => new Set<string>());
+/** Whether each main file that has been seen is patched. */
+const files = shareWithAllVersions('Bluebird copies', () => new Map<string, boolean>());
 
-function keepScope(Bluebird: PromiseConstructor, callback: Callback): Callback {
+function bindScope(method: Method): Method {
   const scope = peekScope();
   return function (...args) {
-    return inScope(scope, () => {
-      const result = callback.apply(this, args);
-      // Start a query builder here, because Bluebird would call its then() in the tick's scope.
-      return typeof result === 'object' && result !== null && 'then' in result ? Bluebird.resolve(result) : result;
-    });
+    return inScope(scope, () => method.apply(this, args));
   };
 }
 
-/** Patches each copy that is loaded by now. It only warns of an old one, because the program may never use that in a transaction. */
-export function patchBluebird(): void {
+function bindCallback(Bluebird: PromiseConstructor, callback: unknown): unknown {
+  // Leave the handler of reflect() as it is, because Bluebird recognizes it by its identity.
+  if (typeof callback !== 'function' || callback.name === 'reflectHandler') return callback;
+  return bindScope(function (...args) {
+    const result = (callback as Method).apply(this, args);
+    // Start a query builder here, because Bluebird would call its then() in the tick's scope.
+    return typeof result === 'object' && result !== null && 'then' in result ? Bluebird.resolve(result) : result;
+  });
+}
+
+/** Binds the object behind a coroutine, a `map()` or the like, which waits for promises without a callback. */
+function bindWaiter(waiter: Methods): Methods {
+  for (const name of ['_promiseFulfilled', '_promiseRejected']) if (!Object.hasOwn(waiter, name)) waiter[name] = bindScope(waiter[name]!);
+  return waiter;
+}
+
+/** Makes a method receive other arguments. Returns false if it is missing. */
+function mapArguments(owner: Methods | undefined, name: string, map: (...args: unknown[]) => unknown[]): boolean {
+  const method = owner?.[name];
+  if (!method) return false;
+  const mapped: Method = function (...args) {
+    return method.apply(this, map(...args));
+  };
+  owner[name] = mapped;
+  return true;
+}
+
+/** Returns false if the release lacks a private name. */
+function patchCopy(file: string, Bluebird: PromiseConstructor): boolean {
+  const read = (name: string) => require.cache[file.replace(/bluebird\.js$/, name)]?.exports as (Methods & { prototype?: Methods }) | undefined;
+  const prototype = Bluebird.prototype as object as Methods, queue = read('async.js'), bind = (callback: unknown) => bindCallback(Bluebird, callback);
+  // Prefer the hook of release 3.7, because it also covers the results of getNewLibraryCopy().
+  const bindsCallbacks = mapArguments(read('util.js'), 'contextBind', (context, callback) => [context, bind(callback)]) ||
+    mapArguments(prototype, '_then', (onValue, onError, ...rest) => [bind(onValue), bind(onError), ...rest]);
+  return bindsCallbacks &&
+    ['_proxy', '_proxyPromiseArray'].some(name => mapArguments(prototype, name, (waiter, index) => [bindWaiter(waiter as Methods), index])) &&
+    mapArguments(queue?.prototype ?? queue, 'invoke', (task, ...rest) => [bindScope(task as Method), ...rest]);
+}
+
+function patchLoadedCopies(): void {
   for (const file of Object.keys(require.cache ?? {})) {
-    const Bluebird = MAIN_FILE.test(file) && !seenFiles.has(file) && (require.cache[file]?.exports as PromiseConstructor | undefined);
-    if (typeof Bluebird !== 'function') continue;
-    seenFiles.add(file);
-    const util = require.cache[file.replace(/bluebird\.js$/, 'util.js')]?.exports as Util | undefined, bind = util?.contextBind;
-    if (!bind) {
-      process.emitWarning(`Bluebird (${file}) can run a callback's queries in another transaction, or in none. Install Bluebird 3.7`, 'AssentWarning');
-      continue;
-    }
-    // Leave the handler of reflect() as it is, because Bluebird recognizes it by its identity.
-    const bindWithScope: typeof bind = (context, callback) =>
-      bind(context, typeof callback === 'function' && callback.name !== 'reflectHandler' ? keepScope(Bluebird, callback as Callback) : callback);
-    util.contextBind = bindWithScope;
+    const Bluebird = MAIN_FILE.test(file) && !files.has(file) && (require.cache[file]?.exports as PromiseConstructor | undefined);
+    if (typeof Bluebird === 'function') files.set(file, patchCopy(file, Bluebird));
+  }
+}
+
+/** Patches each copy that is loaded now or later. */
+export function patchBluebird(): void {
+  share('Bluebird watch', () => {
+    patchLoadedCopies();
+    subscribe('tracing:module.require:end', event => (event as { id: string }).id.includes('bluebird') && patchLoadedCopies());
+  });
+}
+
+/** Throws if a copy is not patched. */
+export function checkBluebird(): void {
+  for (const [file, isPatched] of files) {
+    if (!isPatched) throw new UsageError(`this release of Bluebird (${file}) can run a callback's queries in another transaction. Install Bluebird 3.7`);
   }
 }

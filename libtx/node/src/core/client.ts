@@ -4,7 +4,7 @@ import type { Gate } from '../rules/gate';
 import { checkIsolation } from '../rules/isolation';
 import { unlessAborted } from './abort';
 import type { Backend, BackendLock, LockRequest, Outcome } from './backend';
-import { patchBluebird } from './bluebird';
+import { checkBluebird, patchBluebird } from './bluebird';
 import { readOwnScope, withoutScope } from './context';
 import { runHooks } from './hooks';
 import { checkJoinOptions, type Joined, type JoinOptions } from './join';
@@ -42,7 +42,6 @@ export class BaseClient {
   readonly #joined = new WeakSet<Transaction>();
   readonly #lockWaits = new Set<AbortController>();
   #callCount = 0;
-  #isUsed = false;
   #onIdle?: () => void;
   #closing?: Promise<void>;
 
@@ -65,6 +64,7 @@ export class BaseClient {
     checkSwitch('readOnly', options.readOnly);
     checkSwitch('wait', options.wait);
     checkSignal(options.signal);
+    checkBluebird();
     const outer = readOwnScope().transaction;
     if (outer?.isJoined) return this.#include(outer, work, options);
     if (outer?.gate.isOpen) outer.gate.refuse('client.transaction()', HOW_TO_LEAVE);
@@ -96,6 +96,7 @@ export class BaseClient {
     if (typeof work !== 'function') throw new UsageError('client.join() needs a function as its second argument');
     const request = { context: checkText('the context', context), callers: checkJoinOptions(options, 'signal') };
     checkSignal(options.signal);
+    checkBluebird();
     // Leave the current scope, because the request belongs to its caller, not to a transaction or retry() around this code.
     return this.#count(() => withoutScope(async () => {
       const transaction = new Transaction(this.#backend, this.#findSource, request);
@@ -184,8 +185,6 @@ export class BaseClient {
 
   async #count<T>(call: () => Promise<T>): Promise<T> {
     if (this.#closing) throw new UsageError('the client is closed');
-    if (!this.#isUsed) patchBluebird(); // Look again, because the program may have loaded it after it made the client.
-    this.#isUsed = true;
     this.#callCount++;
     try {
       return await call();

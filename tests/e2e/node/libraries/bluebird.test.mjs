@@ -1,6 +1,6 @@
 // Bluebird, which runs all callbacks of one tick in the scope of the first.
 import assert from 'node:assert/strict';
-import { cpSync } from 'node:fs';
+import { appendFileSync, cpSync, mkdtempSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname } from 'node:path';
@@ -11,39 +11,67 @@ import { createNotes, readNotes } from './notes.mjs';
 
 const require = createRequire(import.meta.url);
 
-function loadCopy(name) {
-  const folder = `${tmpdir()}/${name}/bluebird`;
-  cpSync(dirname(require.resolve('bluebird/package.json')), folder, { recursive: true });
-  return require(folder);
+/** Returns the folder of a copy that is not loaded yet. */
+function makeCopy(name) {
+  const folder = `${mkdtempSync(`${tmpdir()}/copy-`)}/bluebird`;
+  cpSync(dirname(require.resolve(`${name}/package.json`)), folder, { recursive: true });
+  return folder;
 }
 
-for (const asyncHooks of [false, true]) {
-  test(`the callbacks of one tick stay in their transactions, with asyncHooks: ${asyncHooks}`, async () => {
-    const Bluebird = loadCopy(`hooks-${asyncHooks}`), client = makeClient(), pool = attach('bank_a', bankA.makePool()), met = makeGate();
-    Bluebird.config({ asyncHooks });
-    await createNotes(bankA);
-    await pool.query('DELETE FROM notes');
-    let arrived = 0;
-    const insert = each => pool.query('INSERT INTO notes VALUES ($1)', [each]);
-    const build = each => ({ then: (...callbacks) => insert(each).then(...callbacks) }); // Like an ORM's query, it starts in then().
-    const write = async id => {
-      if (++arrived === 2) met.open();
-      await met.opened;
-      await Promise.all([
-        Bluebird.map([id], insert), Bluebird.map([id + 10], build), Bluebird.resolve(id + 20).then(build), Bluebird.each([id + 30], build),
-        Bluebird.reject(new Error()).catch(() => build(id + 40)).reflect(),
-      ]);
-    };
-    await Promise.all([assert.rejects(client.transaction(() => write(1).then(() => assert.fail('declined'))), /declined/), client.transaction(() => write(2))]);
-    assert.deepEqual(await readNotes(bankA), [2, 12, 22, 32, 42]);
+async function assertApart(Bluebird, client) {
+  const pool = attach('bank_a', bankA.makePool()), met = makeGate();
+  await createNotes(bankA);
+  await pool.query('DELETE FROM notes');
+  let arrived = 0;
+  const insert = each => pool.query('INSERT INTO notes VALUES ($1)', [each]);
+  const build = each => ({ then: (...callbacks) => insert(each).then(...callbacks) }); // Like an ORM's query, it starts in then().
+  const later = value => Bluebird.resolve(value).then(each => each);
+  const ways = [
+    id => Bluebird.map([id], insert),
+    id => Bluebird.map([id], build),
+    id => Bluebird.map([later(id)], build, { concurrency: 1 }),
+    id => Bluebird.map([build(id)], () => {}),
+    id => Bluebird.filter(later([id]), build),
+    id => Bluebird.resolve(id).then(build),
+    id => later(id).tap(build),
+    id => later([id]).spread(build),
+    id => Bluebird.each([id], build),
+    id => Bluebird.reduce([later(id)], (sum, each) => build(each), 0),
+    id => Bluebird.join(later(id), later(), build),
+    id => Bluebird.reject(new Error()).catch(() => build(id)).reflect(),
+    id => Bluebird.using(later(id).disposer(insert), () => {}),
+    Bluebird.coroutine(function* (id) {
+      yield build(yield later(id));
+    }),
+  ];
+  const write = async id => {
+    if (++arrived === 2) met.open();
+    await met.opened;
+    await Promise.all(ways.map((way, i) => way(id + 10 * i)));
+  };
+  await Promise.all([assert.rejects(client.transaction(() => write(1).then(() => assert.fail('declined'))), /declined/), client.transaction(() => write(2))]);
+  assert.deepEqual(await readNotes(bankA), ways.map((way, i) => 2 + 10 * i));
+}
+
+for (const [name, options] of [['bluebird'], ['bluebird', { asyncHooks: true }], ['bluebird35'], ['bluebird2']]) {
+  test(`${name}${options ? ' with asyncHooks' : ''}: the callbacks of one tick stay in their transactions`, () => {
+    const Bluebird = require(makeCopy(name));
+    if (options) Bluebird.config(options);
+    return assertApart(Bluebird, makeClient());
   });
 }
 
-test('a release that Assent cannot patch causes one warning', t => {
-  const { mock } = t.mock.method(process, 'emitWarning', () => {});
-  loadCopy('old');
-  delete require(`${tmpdir()}/old/bluebird/js/release/util.js`).contextBind;
-  makeClient();
-  makeClient();
-  assert.deepEqual(mock.calls.map(({ arguments: [text] }) => /old.bluebird.*3\.7/.test(text)), [true]);
+for (const [how, load] of Object.entries({ require, import: async file => (await import(file)).default })) {
+  test(`${how}() may load Bluebird after the first transaction`, async () => {
+    const client = makeClient();
+    await client.transaction(() => {});
+    await assertApart(await load(require.resolve(makeCopy('bluebird'))), client);
+  });
+}
+
+test('a release that Assent cannot patch stops each transaction', async () => {
+  const client = makeClient(), folder = makeCopy('bluebird35');
+  appendFileSync(require.resolve(folder), '\ndelete module.exports.prototype._proxy;');
+  require(folder);
+  await assert.rejects(client.transaction(assert.fail), { name: 'UsageError', message: /copy-.*Install Bluebird 3\.7/ });
 });
