@@ -194,13 +194,14 @@ for (const bank of [bankA, bankM]) {
     const early = await take();
     const catchRefusal = () => assert.rejects(async () => deposit(2, early), /taken outside of the transaction/);
     await assert.rejects(client.transaction(() => deposit(16).then(catchRefusal)), rolledBack(/taken outside/));
-    await client.transaction(async () => {
+    await assert.rejects(client.transaction(async () => {
       await outside(() => deposit(1, early));
       const mine = await take();
       await assert.rejects(outside(() => deposit(4, mine)), /another transaction/);
-      await assert.rejects(outside(() => client.transaction(() => deposit(8, mine))), /another transaction/);
+      const ignore = () => assert.rejects(deposit(8, mine), /another transaction/);
+      await assert.rejects(outside(() => client.transaction(ignore)), rolledBack(/another transaction/));
       mine.release();
-    }).finally(() => early.release());
+    }).finally(() => early.release()), rolledBack(/another transaction/));
   });
 
   check('a transaction inside another needs outside()', 2, async () => {
@@ -223,11 +224,9 @@ for (const bank of [bankA, bankM]) {
 
   test(`${driver}: a transaction has an isolation level, and a savepoint must make do with it`, async () => {
     const ask = modes => transact(() => {}, isPg ? [`BEGIN ${modes}`] : [`SET TRANSACTION ${modes}`, 'BEGIN']);
-    await client.transaction(async () => {
-      await ask('ISOLATION LEVEL READ COMMITTED');
-      await assert.rejects(ask('ISOLATION LEVEL SERIALIZABLE'), /Pass \{ isolation: 'serializable' \}/);
-      await assert.rejects(ask('READ ONLY'), /cannot be READ ONLY/);
-    });
+    await client.transaction(() => ask('ISOLATION LEVEL READ COMMITTED'));
+    await assert.rejects(client.transaction(() => ask('ISOLATION LEVEL SERIALIZABLE')), /Pass \{ isolation: 'serializable' \}/);
+    await assert.rejects(client.transaction(() => ask('READ ONLY')), /cannot be READ ONLY/);
     await client.transaction(() => ask('isolation level serializable, read write'), { isolation: 'serializable' });
     const seesChange = isolation => client.transaction(async () => {
       const read = () => bank.value(READ, pool), before = await read();

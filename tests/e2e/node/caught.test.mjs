@@ -47,6 +47,18 @@ for (const [kind, client] of Object.entries({ real: makeClient(), testing: new T
     await assertRollsBack(/another pool/, t => assert.rejects(t.connect(bankM.resource, bankM.pool)));
   });
 
+  test(`${kind}: a statement that Assent has refused forbids the commit`, async () => {
+    const borrow = async (...texts) => {
+      const connection = await pool.getConnection();
+      for (const sql of texts) await connection.query(sql).catch(() => {});
+      connection.release();
+    };
+    await assertRollsBack(/Use SAVEPOINT/, 'BEGIN');
+    await assertRollsBack(/Use SAVEPOINT/, (t, m) => new Promise(resolve => m.connection.beginTransaction(resolve)));
+    await assertRollsBack(/isolation/, () => borrow('SET TRANSACTION ISOLATION LEVEL SERIALIZABLE', 'ROLLBACK'));
+    await assertRollsBack(/one at a time/, () => borrow(`SAVEPOINT s; ${add(ID, 1)}`));
+  });
+
   test(`${kind}: a failed t.connect() is made good by a later one`, () =>
     assertChange([bankB], ID, [1], () => client.transaction(async t => {
       await assert.rejects(t.connect(bankB.resource, bankB.makePool({ database: 'missing' })));

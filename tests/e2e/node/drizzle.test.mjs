@@ -42,7 +42,8 @@ for (const [bank, accounts] of [[bankA, accountsA], [bankM, accountsM]]) {
       const nest = async t => (await open(t, bank)).transaction(increment, options);
       await assertChange(banks, ID, [0, 0], () => assert.rejects(deposit(nest), /Failed query: (begin|s\w+ transaction)/));
     }
-    await assertChange(banks, ID, [1, 1], () => deposit(async t => assert.rejects((await open(t, bank)).transaction(increment))));
+    const ignore = async t => assert.rejects((await open(t, bank)).transaction(increment));
+    await assertChange(banks, ID, [0, 0], () => assert.rejects(deposit(ignore), RolledBackError));
   });
 
   test(`${bank.driver}: an unawaited query of Drizzle rolls back, and a late one is refused`, () =>

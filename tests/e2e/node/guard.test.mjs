@@ -147,16 +147,15 @@ test('unawaited calls on the transaction roll back, and leave no unhandled rejec
   assert.deepEqual(unhandled, []);
 });
 
-test('mysql2: beginTransaction() is refused, and commit() and rollback() also forbid the commit', async () => {
+test('mysql2: beginTransaction(), commit() and rollback() are refused, and forbid the commit', async () => {
   const run = (method, message) =>
     client.transaction(async t => {
       const m = await t.connect('bank_m', bankM.pool);
       await m.query(add(11, 1));
       await assert.rejects(m[method](), { name: 'UsageError', message });
     });
-  await assertChange([bankM], 11, [1], () => run('beginTransaction', /Use SAVEPOINT/));
-  for (const method of ['commit', 'rollback']) {
-    await assertChange([bankM], 11, [0], () => assert.rejects(run(method, /throw to roll back/), { name: 'RolledBackError' }));
+  for (const [method, message] of [['beginTransaction', /Use SAVEPOINT/], ['commit', /throw to roll back/], ['rollback', /throw to roll back/]]) {
+    await assertChange([bankM], 11, [0], () => assert.rejects(run(method, message), { name: 'RolledBackError', message }));
   }
 });
 
@@ -168,8 +167,9 @@ test('mysql2: `await using` leaves the connection in its transaction', () =>
       await m.query(add(11, 1));
     })));
 
-test("pg: a query builder's BEGIN is refused", () =>
-  client.transaction(async t => assert.rejects((await t.connect('bank_a', bankA.pool)).query({ text: 'begin' }), /SAVEPOINT/)));
+test("pg: a query builder's BEGIN is refused, and forbids the commit", () => assert.rejects(
+  client.transaction(async t => assert.rejects((await t.connect('bank_a', bankA.pool)).query({ text: 'begin' }), /SAVEPOINT/)),
+  { name: 'RolledBackError', message: /SAVEPOINT/ }));
 
 test('a signal does not wait for the function, and does not hide a heuristic outcome', async () => {
   const controller = new AbortController();

@@ -3,6 +3,7 @@ import { type AssentError, RolledBackError } from '../errors';
 import { noteDriverError } from '../rules/causes';
 import { type Gate, HOW_TO_BIND, type Probe, RELEASE_PROBE, SET_PROBE } from '../rules/gate';
 import type { Query } from '../rules/sharing';
+import { isRead } from '../rules/sql';
 import type { Statement } from './connection';
 import { allowUnhandled } from './leftovers';
 import type { Link } from './link';
@@ -96,7 +97,10 @@ export class Guard {
     const promise = new Watched<T>((...settle) => ([resolve, reject] = settle));
     const fail = (error: unknown) => {
       call.error = error;
-      if (link && statement && !statement.isSent) this.#gate.noteRefusal(link, statement.sql);
+      if (link && statement && !statement.isSent) {
+        this.#gate.noteRefusal(link, statement.sql);
+        if (!isRead(statement.sql)) this.#gate.noteCallError(what, error);
+      }
       if (this.#unawaited.has(call)) promise.silence();
       reject(error);
     };

@@ -4,7 +4,7 @@ import { UsageError } from '../errors';
 import { type Gate, HOW_TO_BIND } from '../rules/gate';
 import { type Modes, READ_ISOLATION } from '../rules/isolation';
 import { type Borrower, Sharing, type Wire } from '../rules/sharing';
-import { readRequest, type Request } from '../rules/sql';
+import { isRead, readRequest, type Request } from '../rules/sql';
 import { Tenants } from '../rules/tenants';
 import type { Statement } from './connection';
 import { inScope, peekScope, readScope } from './context';
@@ -164,7 +164,10 @@ export class Lender {
     if (!statement.isFromHook) this.#unused.delete(borrower);
     // Refuse only code of another scope. Code without one may be a callback that has lost it, so trust its connection.
     if (!isOwner && transaction !== undefined && transaction?.gate !== this.#gate) {
-      throw new UsageError(`${statement.what}: the connection belongs to another transaction than this code. Take one from the pool here. ${HOW_TO_BIND}`);
+      const error = new UsageError(`${statement.what}: the connection belongs to another transaction than this code. Take one from the pool here. ${HOW_TO_BIND}`);
+      // Forbid that transaction's commit too, because either one may miss the write.
+      if (!isRead(statement.sql)) transaction?.gate.noteCallError('a write', error);
+      throw error;
     }
     // Refuse the statement while another borrower's stream is open, because each might wait for the other.
     for (const [{ readStream }, reader] of this.#streams) {

@@ -7,9 +7,8 @@ import { inScope, readScope } from '../core/context';
 import { share } from '../core/copies';
 import { CANCEL_TIMEOUT_MS, ERROR, Link, LOST, OK, type Reply } from '../core/link';
 import { Patches } from '../core/patches';
-import { UsageError } from '../errors';
 import { READ_ONLY_NUMBERS } from '../rules/facts';
-import { type Fault, HOW_TO_END, HOW_TO_NEST } from '../rules/gate';
+import { type Fault, HOW_TO_END } from '../rules/gate';
 
 type Method = (...args: unknown[]) => unknown;
 
@@ -74,8 +73,6 @@ export function watchStream(query: object): object {
   mysqlPatches.replace(command, 'stream', options => streams.set(command, makeStream(options)).get(command)!);
   return command;
 }
-
-const refuseBegin = () => Promise.reject(new UsageError(`beginTransaction(): ${HOW_TO_NEST}`));
 
 class MysqlLink extends Link {
   readonly dialect = 'mysql';
@@ -169,7 +166,7 @@ class MysqlLink extends Link {
       connection,
       query: (...args: unknown[]) => call('query', args),
       execute: (...args: unknown[]) => call('execute', args),
-      beginTransaction: () => (isBorrowed ? call('query', ['BEGIN']) : guard.track('beginTransaction()', undefined, refuseBegin)),
+      beginTransaction: () => call('query', ['BEGIN']),
       commit: () => (isBorrowed ? call('query', ['COMMIT']) : refuseEnd('commit()')),
       rollback: () => (isBorrowed ? call('query', ['ROLLBACK']) : refuseEnd('rollback()')),
       [Symbol.asyncDispose]: () => Promise.resolve(channel.release()),

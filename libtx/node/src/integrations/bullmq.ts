@@ -129,8 +129,10 @@ class Screen {
 
   #checkHarmless(method: string, args: unknown[]): void {
     if (this.#isHarmless(method, args)) return;
-    throw new UsageError(`${this.resource}: BullMQ's ${nameCommand(method, args)} cannot take part in a transaction, and would take effect alone. ` +
+    const error = new UsageError(`${this.resource}: BullMQ's ${nameCommand(method, args)} cannot take part in a transaction, and would take effect alone. ` +
       'Only add() and addBulk() can. Make this call in afterCommit(), or in outside()');
+    readScope().transaction!.gate.noteCallError('a call', error);
+    throw error;
   }
 
   async #send(calls: Call[]): Promise<void> {

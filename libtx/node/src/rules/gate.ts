@@ -9,7 +9,7 @@ import { History, type Session, type Span, type Step, type Wrote } from './savep
 import { changesSession, type Control, findControls, isRead, mayCleanUp, mayHideEnd, mayRollBack, mayWrite } from './sql';
 
 export const HOW_TO_END = 'only Assent ends the transaction. Return from its function to commit, or throw to roll back';
-export const HOW_TO_NEST = 'the connection is in a transaction already. Use SAVEPOINT instead of BEGIN';
+const HOW_TO_NEST = 'the connection is in a transaction already. Use SAVEPOINT instead of BEGIN';
 export const HOW_TO_SEPARATE = "Inside an ORM's transaction use only its own handle, and await it before other work on that database";
 export const HOW_TO_KEEP_LOCKS = `other work has shared the connection of an ORM's transaction, and passed its row locks. ${HOW_TO_SEPARATE}`;
 export const HOW_TO_BIND = 'If a shared queue or limiter has run this code after the task of another transaction, wrap each task in AsyncResource.bind()';

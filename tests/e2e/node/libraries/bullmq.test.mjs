@@ -138,7 +138,7 @@ for (const name of ['bullmq', 'bullmq5']) {
       assert.deepEqual(await listNames(queue), ['other']);
     });
 
-    test('other writes are refused by name, and reads work', async context => {
+    test('other writes are refused by name and forbid the commit, and reads work', async context => {
       const queue = makeQueue(context), job = await queue.add('old', { n: 1 }), redis = await (queue.backend ?? queue).client;
       const writes = {
         pause: () => queue.pause(),
@@ -151,10 +151,11 @@ for (const name of ['bullmq', 'bullmq5']) {
         addLog: () => job.log('text'),
         del: async () => redis.multi().hgetall('key').del(queue.toKey('wait')).exec(),
       };
+      for (const [what, write] of Object.entries(writes)) {
+        const message = new RegExp(`jobs: BullMQ's ${what} cannot take part`), ignore = () => assert.rejects(write, { name: 'UsageError', message });
+        await assertDebit(0, () => assert.rejects(client.transaction(() => debit().then(ignore)), { name: 'RolledBackError', message }));
+      }
       await client.transaction(async () => {
-        for (const [what, write] of Object.entries(writes)) {
-          await assert.rejects(write, { name: 'UsageError', message: new RegExp(`^jobs: BullMQ's ${what} cannot take part`) });
-        }
         assert.deepEqual((await queue.getJob(job.id)).data, { n: 1 });
         assert.deepEqual([await listNames(queue), await job.getState(), await queue.isPaused()], [['old'], 'waiting', false]);
         assert.deepEqual(await queue.getJobLogs(job.id), { logs: [], count: 0 });
