@@ -360,6 +360,11 @@ export class Transaction {
     this.#gate.order.isChosen = true;
   }
 
+  /** @internal It is false with the client for tests. */
+  get hasAgents(): boolean {
+    return !this.#backend.sendAtCommit;
+  }
+
   /** @internal With the client for tests, `send` does the work of the last `execute()`. */
   sendAtCommit(send: () => Promise<void>): void {
     this.#backend.sendAtCommit?.(send);

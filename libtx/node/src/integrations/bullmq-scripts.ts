@@ -64,8 +64,12 @@ export function formatLine({ digest, name }: Script): string {
 
 const measure = (value: Parameter) => (value instanceof Uint8Array ? value.length : Buffer.byteLength(String(value)));
 
-/** Returns the values of `PIPELINE` statements. Neighbours with the same script and keys share one. */
-export function makeStatements(calls: readonly Call[], db: number): Call[] {
+/**
+ * Returns the values of `PIPELINE` statements. Neighbours with the same script and keys share one. The agent compares `db` and
+ * `runId` with the resource's.
+ */
+export function makeStatements(calls: readonly Call[], db: number, runId: string | undefined): Call[] {
+  const select = runId ? ['SELECT', db, runId] : ['SELECT', db];
   const runs: { script: Script; keys: Parameter[]; argv: Parameter[]; bytes: number }[] = [];
   for (const { script, values } of calls) {
     const keys = values.slice(0, script.keyCount), own = values.slice(script.keyCount);
@@ -80,6 +84,6 @@ export function makeStatements(calls: readonly Call[], db: number): Call[] {
   }
   return runs.map(({ script, keys, argv }) => {
     const words = ['EVAL', script.source, keys.length, ...keys, ...argv];
-    return { script, values: [2, 'SELECT', db, words.length, ...words] }; // The agent compares the `db` with the resource's.
+    return { script, values: [select.length, ...select, words.length, ...words] };
   });
 }

@@ -7,7 +7,10 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { checkIntent, findTransaction, readScope } from '../core/context';
+import { share } from '../core/copies';
 import { Patches } from '../core/patches';
+import type { Transaction } from '../core/transaction';
+import { Batch, type Reader } from './bullmq-parents';
 import { type Call, formatLine, loadScripts, makeStatements, type Script, type ScriptLoader } from './bullmq-scripts';
 import { HazardError, RefusedError, UsageError } from '../errors';
 import { readMessage } from '../rules/causes';
@@ -17,7 +20,8 @@ type Method = (this: unknown, ...args: unknown[]) => unknown;
 type Methods = Record<string, Method>;
 
 /** BullMQ's adapter for a driver. */
-interface Client {
+interface Client extends Reader {
+  info(): Promise<string>;
   runCommand(name: string, values: Parameter[], jobId?: string): unknown;
   options: { db?: number; database?: number };
   /** ioredis: the `db` of the open connection. */
@@ -59,9 +63,30 @@ function findDb({ condition, options, raw }: Client): number | undefined {
   return raw?.isOpen === undefined ? (condition?.select ?? options.db) : (options.database ?? 0);
 }
 
+/** Returns undefined if Redis does not reveal it. */
+async function readRunId(client: Client): Promise<string | undefined> {
+  try {
+    return /^run_id:(\w+)/m.exec(await client.info())?.[1];
+  } catch (error) {
+    if (/^(ERR|NOPERM)\b/.test(readMessage(error)) || (error as Error).name === 'ReplyError') return undefined;
+    throw error;
+  }
+}
+
+/** What one transaction has sent to one resource. */
+interface Outbox {
+  readonly jobs: Batch['jobs'];
+  /** Settles when the latest batch is sent. Each batch waits for it, so that a look-up cannot change the order of jobs. */
+  lastSend: Promise<unknown>;
+}
+
+const outboxes = share('outboxes', () => new WeakMap<Transaction, Map<string, Outbox>>());
+
 class Screen {
   /** Whether a job has ever come this way in a transaction. */
   hasFired = false;
+  /** The agent has accepted the queue's server, or Redis does not reveal which one it is. */
+  #isServerChecked = false;
 
   constructor(
     readonly resource: string,
@@ -94,7 +119,7 @@ class Screen {
   cover(): Client {
     return this.#divert(this.client, (method, args, pass) => {
       const call = this.#findCall(method, args);
-      if (call) return this.#send([call]).then(() => args[2]);
+      if (call) return this.#send([call], true).then(code => code ?? args[2]);
       if (isPipeline(method, args)) return this.#coverPipeline(pass() as object);
       this.#checkHarmless(method, args);
       return pass();
@@ -110,7 +135,7 @@ class Screen {
         replies.push([null, args[2]]);
         return pipeline;
       }
-      if (method === 'exec') return calls.length > 0 ? this.#send(calls).then(() => replies) : pass();
+      if (method === 'exec') return calls.length > 0 ? this.#send(calls, false).then(() => replies) : pass();
       this.#checkHarmless(method, args);
       return pass();
     });
@@ -135,21 +160,41 @@ class Screen {
     throw error;
   }
 
-  async #send(calls: Call[]): Promise<void> {
+  /** Returns the script's code if it would refuse a lone job, because BullMQ makes its own error of that. */
+  async #send(calls: Call[], isLone: boolean): Promise<number | undefined> {
     this.hasFired = true;
     const t = findTransaction(`a job for ${this.resource}`)!;
-    for (const { script, values } of makeStatements(calls, findDb(this.client)!)) {
+    const outbox = outboxes.getOrInsert(t, new Map()).getOrInsert(this.resource, { jobs: new Map(), lastSend: Promise.resolve() });
+    const forbidCommit = (error: unknown) => t.gate.forbidCommit(`${this.resource} has not taken a job: ${readMessage(error)}`, error);
+    const sent = outbox.lastSend.then(async () => {
+      const runId = this.#isServerChecked || !t.hasAgents ? undefined : await readRunId(this.client);
+      const batch = new Batch(this.client, outbox.jobs), faults = await batch.findFaults(calls);
+      if (faults.some(Boolean)) return faults;
+      for (const [key, command] of batch.checks) await t.execute(this.resource, command, [key]);
+      await this.#execute(t, calls, runId);
+      for (const [key, job] of batch.jobs) outbox.jobs.set(key, job);
+      return faults;
+    });
+    outbox.lastSend = sent.catch(forbidCommit); // Forbid the commit, because Redis may have got half of a flow.
+    const faults = await sent, fault = faults.find(Boolean);
+    if (!fault || isLone) return fault?.code;
+    const error = new RefusedError(`${this.resource}: ${fault.text}`);
+    if (!faults.every(Boolean)) forbidCommit(error); // BullMQ would have added the other jobs.
+    throw error;
+  }
+
+  async #execute(t: Transaction, calls: Call[], runId: string | undefined): Promise<void> {
+    for (const { script, values } of makeStatements(calls, findDb(this.client)!, runId)) {
       try {
         await t.execute(this.resource, 'PIPELINE', values);
       } catch (error) {
         if (error instanceof RefusedError && error.message.includes(script.digest)) {
           error.message += `. The missing line is "${formatLine(script)}"; \`npx --no assent-scripts\` prints all of them`;
         }
-        // Forbid the commit, because Redis may have got half of a flow.
-        t.gate.forbidCommit(`${this.resource} has not taken a job: ${(error as Error).message}`, error);
         throw error;
       }
     }
+    this.#isServerChecked ||= t.hasAgents;
     t.sendAtCommit(async () => {
       for (const { script, values } of calls) {
         const reply = await this.client.runCommand(script.name, values);
@@ -204,7 +249,7 @@ export function attachQueue(resource: string, queue: object): boolean {
   const client = connection._client, scripts = loadScripts(connection, patches.read(connection, 'packageVersion'));
   if (scripts.size === 0) patches.fail('has no script that adds a job');
   if (!client) throw new UsageError(`attach(): the queue for ${resource} has no Redis client among its private names. Install ioredis`);
-  patches.findMethod(client, 'runCommand');
+  for (const method of ['runCommand', 'info', 'exists', 'hget'] as const) patches.findMethod(client, method);
   if (findDb(client) === undefined) {
     throw new UsageError(`attach(): cannot tell which \`db\` the queue for ${resource} uses. Connect it with ioredis or node-redis, and to no cluster`);
   }

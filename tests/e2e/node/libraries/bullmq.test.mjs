@@ -8,14 +8,15 @@ import { attach, InDoubtError, outside, retry, RolledBackError } from 'assent';
 import { Client as TestingClient } from 'assent/testing';
 import { drizzle } from 'drizzle-orm/node-postgres';
 import { createClient } from 'redis';
-import { add, assertChange, bankA, makeClient, makeGate, txadmin } from '../banks.mjs';
+import { add, assertChange, bankA, makeClient, makeGate } from '../banks.mjs';
 import { helpers } from '../pages.mjs';
-import { allowScripts, connection, printScripts } from './queues.mjs';
+import { allowScripts, connection, printScripts, startRedis } from './queues.mjs';
 
 const client = makeClient();
 const pool = attach('bank_a', bankA.makePool());
 const lines = (await printScripts()) + (await printScripts('bullmq5'));
 allowScripts(lines);
+const otherServer = await startRedis();
 
 const undo = new Error('undo');
 const rollBack = (work, on = client) => assert.rejects(on.transaction(async t => Promise.reject(await work(t).then(() => undo))), undo);
@@ -126,16 +127,64 @@ for (const name of ['bullmq', 'bullmq5']) {
       assert.deepEqual((await work(queue, 2)).map(({ id }) => id), [children[0].job.id, job.id]);
     });
 
-    test("BullMQ's code for a missing parent makes the commit a hazard, and the other jobs are queued", async context => {
-      const queue = makeQueue(context), parent = { id: 'missing', queue: queue.qualifiedName };
-      const error = await client.transaction(async () => {
+    const addChild = (queue, id, opts) => queue.add('child', {}, { parent: { id, queue: queue.qualifiedName }, ...opts });
+
+    test('add() fails for a missing parent, as it does outside of a transaction', async context => {
+      const queue = makeQueue(context), { message } = await addChild(queue, 'missing').then(assert.fail, failure => failure);
+      await assertDebit(0, () => assert.rejects(client.transaction(() => debit().then(() => addChild(queue, 'missing'))), { message }));
+      await assertDebit(10, () => client.transaction(() => debit().then(() => assert.rejects(addChild(queue, 'missing'), { message }))));
+      assert.equal(await queue.count(), 0);
+    });
+
+    test('a missing parent fails a whole flow or addBulk(), and forbids the commit if other jobs are lost', async context => {
+      const queue = makeQueue(context), flows = attach('jobs', closeAfter(context, new FlowProducer({ connection })));
+      const opts = { parent: { id: 'missing', queue: queue.qualifiedName } }, node = { name: 'orphan', queueName: queue.name };
+      const ignore = added => client.transaction(() => debit().then(() => assert.rejects(added(), { name: 'RefusedError', message: /:missing does not exist/ })));
+      await assertDebit(0, () => assert.rejects(ignore(() => queue.addBulk([{ name: 'other' }, { name: 'orphan', opts }])), RolledBackError));
+      await assertDebit(10, () => ignore(() => flows.add({ ...node, opts, children: [node] })));
+      assert.equal(await queue.count(), 0);
+    });
+
+    test('a parent may be older than the transaction, or one of its jobs', async context => {
+      const queue = makeQueue(context), old = await queue.add('old', {}), long = 'ü'.repeat(200);
+      await client.transaction(() => Promise.all([
+        addChild(queue, old.id), queue.add(long, {}, { jobId: long, timestamp: 7 }), addChild(queue, long), queue.add('last', {}),
+      ]));
+      assert.deepEqual(await listNames(queue), ['old', 'child', long, 'child', 'last']);
+    });
+
+    test('the vote looks for the parent again', async context => {
+      const queue = makeQueue(context), parent = await queue.add('parent', {});
+      await assertDebit(0, () => assert.rejects(client.transaction(async () => {
         await debit();
-        await queue.addBulk([{ name: 'orphan', opts: { parent } }, { name: 'other' }]);
-      }).then(assert.fail, failure => failure);
-      assert.equal(error.name, 'HazardError');
-      assert.match(await txadmin('show', error.transactionId), /addStandardJob of BullMQ has failed with the code -5/);
-      await txadmin('forget', error.transactionId, '--yes');
-      assert.deepEqual(await listNames(queue), ['other']);
+        await addChild(queue, parent.id);
+        await outside(() => parent.remove());
+      }), RolledBackError));
+      assert.equal(await queue.count(), 0);
+    });
+
+    test("add() fails for the id of another parent's child", async context => {
+      const queue = makeQueue(context), [first, second] = await queue.addBulk([{ name: 'first' }, { name: 'second' }]);
+      await addChild(queue, first.id, { jobId: 'old' });
+      const { message } = await addChild(queue, second.id, { jobId: 'old' }).then(assert.fail, failure => failure);
+      await client.transaction(async () => {
+        await addChild(queue, first.id, { jobId: 'old' });
+        await addChild(queue, first.id, { jobId: 'new' });
+        for (const jobId of ['old', 'new']) await assert.rejects(addChild(queue, second.id, { jobId }), { message });
+      });
+      assert.deepEqual(await listNames(queue), ['first', 'second', 'child', 'child']);
+    });
+
+    // BullMQ 6 refuses such a flow by itself.
+    if (name === 'bullmq5') test('a flow fails before the commit if deduplication drops its parent', async context => {
+      const queue = makeQueue(context), flows = attach('jobs', closeAfter(context, new FlowProducer({ connection })));
+      const node = { name: 'job', queueName: queue.name }, addFlow = id => flows.add({ ...node, opts: { deduplication: { id } }, children: [node] });
+      const assertFails = (work, error) => assertDebit(0, () => assert.rejects(client.transaction(() => debit().then(work)), error));
+      await client.transaction(() => addFlow('old'));
+      await assertFails(() => addFlow('old'), /deduplication/);
+      await assertFails(() => addFlow('twice').then(() => addFlow('twice')), /deduplication/);
+      await assertFails(() => addFlow('raced').then(() => outside(() => addFlow('raced'))), { name: 'RolledBackError', retryable: true });
+      assert.deepEqual(await listNames(queue), ['job', 'job']);
     });
 
     test('other writes are refused by name and forbid the commit, and reads work', async context => {
@@ -223,6 +272,40 @@ for (const name of ['bullmq', 'bullmq5']) {
       }
     });
 
+    test("the queue's server must be the resource's, with ioredis and with node-redis", async context => {
+      const nodeRedis = createClient({ socket: { path: otherServer } });
+      context.after(() => nodeRedis.isOpen && nodeRedis.destroy());
+      for (const each of [{ path: otherServer }, createNodeRedisClient(nodeRedis)]) {
+        const queue = makeQueue(context, { connection: each });
+        await new TestingClient().transaction(() => queue.add('tested', {}));
+        for (let i = 0; i < 2; i++) {
+          const added = () => client.transaction(() => debit().then(() => queue.add('lost', {})));
+          await assertDebit(0, () => assert.rejects(added, { name: 'RefusedError', message: /another server/ }));
+        }
+      }
+    });
+
+    test('a queue asks for its server until it has an answer', async context => {
+      const queue = makeQueue(context, { skipVersionCheck: true }), redis = await (queue.backend ?? queue).client;
+      const { mock } = context.mock.method(redis, 'info');
+      mock.mockImplementationOnce(() => Promise.reject(new Error('Connection is closed.')));
+      await assert.rejects(client.transaction(() => assert.rejects(queue.add('lost', {}))), RolledBackError);
+      for (const each of ['a', 'b']) await client.transaction(() => queue.add(each, {}));
+      assert.deepEqual([mock.callCount(), await listNames(queue)], [2, ['a', 'b']]);
+    });
+
+    test('a user that may not run INFO can add jobs', async context => {
+      const url = `redis://${connection.host}:${connection.port}`, admin = await createClient({ url }).connect(), login = { username: name, password: 'secret' };
+      await admin.aclSetUser(name, ['on', '>secret', '~*', '&*', '+@all', '-info']);
+      const nodeRedis = createClient({ url, ...login });
+      for (const each of [{ ...connection, ...login, enableReadyCheck: false }, createNodeRedisClient(nodeRedis)]) {
+        const queue = makeQueue(context, { connection: each, skipVersionCheck: true });
+        await client.transaction(() => queue.add('job', {}));
+        assert.deepEqual(await listNames(queue), ['job']);
+      }
+      context.after(() => [admin, nodeRedis].forEach(each => each.isOpen && each.destroy()));
+    });
+
     test('retry() does not repeat a run that has added a job outside of a transaction', async context => {
       const queue = attach('jobs', closeAfter(context, new Queue(randomUUID(), { connection })));
       for (const [expected, act] of [[2, () => queue.getJobCounts()], [1, () => queue.add('a', {})], [1, () => queue.addBulk([{ name: 'b' }])]]) {
@@ -266,8 +349,7 @@ for (const name of ['bullmq', 'bullmq5']) {
       testing.failNextCommit(InDoubtError, { committed: true });
       await assert.rejects(testing.transaction(() => queue.add('in doubt', {})), InDoubtError);
       assert.deepEqual(await listNames(queue), ['bulk', 'single', 'in doubt']);
-      const parent = { id: 'missing', queue: queue.qualifiedName };
-      await assert.rejects(testing.transaction(() => queue.add('orphan', {}, { parent })), { name: 'HazardError', message: /-5/ });
+      await assert.rejects(testing.transaction(() => addChild(queue, 'missing')), /Missing key for parent/);
     });
   });
 }

@@ -1,6 +1,9 @@
 // The stage's Redis, and the scripts that its agent may run.
-import { execFile } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { execFile, spawn } from 'node:child_process';
+import { mkdtempSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { createInterface } from 'node:readline';
+import { after } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
@@ -13,3 +16,12 @@ export async function printScripts(...words) {
 }
 
 export const allowScripts = lines => writeFileSync(process.env.STAGE_SCRIPTS_FILE, lines);
+
+/** Starts a second server for the file's tests, and returns its socket's path. */
+export async function startRedis() {
+  const cwd = mkdtempSync(`${tmpdir()}/redis-`), path = `${cwd}/socket`;
+  const server = spawn('redis-server', ['--port', '0', '--unixsocket', path, '--save', ''], { cwd });
+  after(() => server.kill());
+  for await (const line of createInterface(server.stdout)) if (/ready to accept/i.test(line)) return path;
+  throw new Error('redis-server has not started');
+}
