@@ -24,6 +24,7 @@ struct remote_link {
     bool prepares; /* the agent may prepare the branch with its last statement, before the coordinator asks */
     char early_vote[EVIDENCE_LIMIT + 1]; /* the memory behind txn_branch.early_vote */
     bool exported;
+    bool has_savepoint; /* the program has set one, and so can undo the branch's writes itself */
     struct remote_watch watch;
     bool is_lost; /* the watch has given up on the agent */
     /* A branch is suspect if its newest statement may have committed it, and no answer has ruled that out. */

@@ -62,7 +62,7 @@ export abstract class Link implements Session {
   // The listeners for the program's own statements
   /** PostgreSQL: gets each command tag and transaction status that does not answer `run()`. */
   onResult?: (tag: string | undefined, status?: string) => void;
-  /** MariaDB and MySQL: gets each statement until `run()`. If it returns one, send that first, and ask again. */
+  /** Gets each statement until `run()`. In MariaDB and MySQL it may return one; send that first, and ask again. */
   onStatement?: (sql: string | undefined) => string | undefined;
 
   #isClosed = false;

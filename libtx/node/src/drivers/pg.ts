@@ -219,12 +219,17 @@ class PgLink extends Link {
     if (typeof config.submit === 'function') return this.#submit(channel, config, findCallback(args));
     const callback = findCallback(args) ?? config.callback;
     const query = config.callback ? { ...config, callback: undefined } : args[0], values = args[1] === callback ? undefined : args[1];
+    const sql = typeof query === 'string' ? query : (config.text ?? '');
     const result = channel.submit({
       what: 'query()',
-      sql: typeof query === 'string' ? query : (config.text ?? ''),
+      sql,
       values: values ?? config.values,
       screen: () => this.source.screen?.(query),
-      send: replacement => (replacement ? this.raw.query(replacement) : this.raw.query(query, values)) as Promise<unknown>,
+      send: replacement => {
+        if (replacement) return this.raw.query(replacement) as Promise<unknown>;
+        this.onStatement?.(sql);
+        return this.raw.query(query, values) as Promise<unknown>;
+      },
     });
     if (!callback) return result;
     return void result.then(value => callBack(() => callback(null, value)), error => callBack(() => callback(error)));
@@ -250,6 +255,7 @@ class PgLink extends Link {
         resolve(undefined);
       });
       this.#scope = scope;
+      this.onStatement?.(cursor.text);
       this.raw.query(query);
       isSent = true;
     });

@@ -110,7 +110,7 @@ export class Branch {
     if (reply.kind !== OK) throw this.#blame(reply.kind === LOST ? RolledBackError : StatementError, reply);
     this.#earlierEnds = await this.#readEnds();
     if (this.link.dialect === 'mysql') this.#earlierWrites = await this.#readWrites();
-    this.link.onStatement = sql => void (this.#isWriter ??= announcesWrite(sql ?? ''));
+    if (this.link.dialect === 'mysql') this.link.onStatement = sql => void (this.#isWriter ??= announcesWrite(sql ?? ''));
     this.link.tracesNotify = true;
     this.link.onResult = tag => {
       this.#hasReset ||= tag === 'RESET';

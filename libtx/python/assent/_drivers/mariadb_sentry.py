@@ -7,7 +7,6 @@ import weakref
 from collections.abc import Iterator
 from typing import Any, ClassVar
 
-from .._native.libtx import libtx
 from .._rules.causes import describe, read_cause, read_codes
 from .._rules.gate import ER_XAER_RMFAIL
 from .._rules.runs import list_watching
@@ -87,8 +86,7 @@ class MariadbSentry(Sentry):
             raise self.connection.OperationalError(
                 ER_XAER_RMFAIL, f"XAER_RMFAIL: {self.resource} is in a transaction already. Use a savepoint")
         if self.link and not LONE_SAVEPOINT.fullmatch(text):
-            whole = text.encode(errors="replace").replace(b"\0", b" ")
-            while preface := libtx().tx_conn_announce(self.link.tx_conn.address, whole):
+            while preface := self.announce_text(text):
                 yield preface
         yield from self.gate.savepoints.list_probes(self.resource, text)
         self._head = text[:HEAD_LENGTH]

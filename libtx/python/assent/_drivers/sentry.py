@@ -284,6 +284,15 @@ class Sentry(abc.ABC):
         text = read_sql(sql, self.connection)
         self.gate.check_statement(self.resource, text, self.is_postgresql,
                                   self._has_escapes() if "\\" in text else None)
+        if self.is_postgresql and self.link:  # libtx looks for settings and notifications.
+            self.announce_text(text)
+
+    def announce_text(self, text: str) -> bytes | None:
+        """Return the result of tx_conn_announce()."""
+        assert self.link
+        preface: bytes | None = libtx().tx_conn_announce(self.link.tx_conn.address,
+                                                         text.encode(errors="replace").replace(b"\0", b" "))
+        return preface
 
     def find_escapes(self, text: str) -> bool | None:
         """Return whether a backslash escapes in a plain string, or None if the text has no backslash."""
