@@ -117,7 +117,7 @@ func (t *Tx) finish(workErr error, isAbort bool) {
 
 // orderBranches marks the branches whose row locks must outlast the other commits.
 func (t *Tx) orderBranches() error {
-	for _, resource := range t.gate.ChooseLast() {
+	for _, resource := range t.gate.ChooseLast(t.join != nil) {
 		if err := t.txn.CommitLast(resource); err != nil {
 			return err
 		}

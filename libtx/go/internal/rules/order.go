@@ -15,6 +15,8 @@ type order struct {
 	writers  []string // those that may have written
 	changers []string // those that have changed rows, and are no guards yet
 	guards   []string // the oldest first
+
+	hasUnseenWriter bool // a service has got a context
 }
 
 // noteStatement reads no more of the text than can still change the order.
@@ -41,10 +43,12 @@ func (o *order) noteStatement(resource string, l lexer) {
 	}
 }
 
-// noteRemoteStatement reads the text in both dialects, because the resource's kind is unknown. It skips a bare word,
-// which is a command for Redis.
+// noteRemoteStatement reads the text in both dialects, because the resource's kind is unknown. An export has no
+// text. A bare word is a command for Redis, which commits after the databases anyway.
 func (o *order) noteRemoteStatement(resource, text string) {
-	if text != "" && !(isLetter(text[0]) && measureWord(text, false) == len(text)) {
+	if text == "" {
+		o.hasUnseenWriter = true
+	} else if !(isLetter(text[0]) && measureWord(text, false) == len(text)) {
 		o.noteStatement(resource, lexer{rest: text})
 		o.noteStatement(resource, lexer{rest: text, isMySQL: true})
 	}
@@ -57,13 +61,13 @@ func (g *Gate) NoteCommitLast() {
 	g.order.isChosen = true
 }
 
-// ChooseLast returns the resources to mark before the commit. If all writers are guards, the latest one commits first,
-// because the earlier locks cover its work.
-func (g *Gate) ChooseLast() (last []string) {
+// ChooseLast returns the resources to mark before the commit. If several databases write and all are guards, the latest
+// one commits first, because the earlier locks cover its work. The caller of a joined transaction counts as a writer.
+func (g *Gate) ChooseLast(isJoined bool) (last []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	o := &g.order
-	if o.isChosen || len(o.writers) < 2 {
+	if o.isChosen || len(o.writers) < 2 && !o.hasUnseenWriter && !isJoined {
 		return nil
 	}
 	for _, name := range o.guards {
@@ -71,7 +75,7 @@ func (g *Gate) ChooseLast() (last []string) {
 			last = append(last, name)
 		}
 	}
-	return last[:min(len(last), len(o.writers)-1)]
+	return last[:min(len(last), max(len(o.writers)-1, 1))]
 }
 
 // changesRows reports whether a statement is INSERT, UPDATE, DELETE, MERGE or REPLACE, also after WITH.

@@ -54,19 +54,27 @@ func TestChooseLast(t *testing.T) {
 		{"b", []string{"a" + read, "b" + lock, "a" + lock, "a" + write, "b" + write}},
 		{"r", []string{"r" + lock, "a" + write, "r" + write}},
 		{"ab", []string{"a" + write, "b" + lock, "b" + write, "c" + write}},
+		// s is a call, and r without a text an export.
+		{"", []string{"a" + write, "s"}},
+		{"", []string{"a" + lock, "s"}},
+		{"a", []string{"a" + lock, "a" + write, "s"}},
+		{"a", []string{"r", "a" + lock, "a" + write}},
+		{"a", []string{"a" + lock, "a" + write, "b" + lock, "b" + write, "s"}},
 	} {
 		var g Gate
 		for _, step := range c.steps {
 			if resource, text := step[:1], step[1:]; resource == "r" {
 				g.NoteRemote(resource, text, WroteUnknown)
+			} else if resource == "s" {
+				g.NoteCall("stock")
 			} else if _, err := g.CheckStatement(&Statement{Resource: resource, Texts: []string{text}}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if got := strings.Join(g.ChooseLast(), ""); got != c.want {
+		if got := strings.Join(g.ChooseLast(false), ""); got != c.want {
 			t.Errorf("%q: got %q, want %q", c.steps, got, c.want)
 		}
-		if g.NoteCommitLast(); g.ChooseLast() != nil {
+		if g.NoteCommitLast(); g.ChooseLast(false) != nil {
 			t.Errorf("%q: the program's choice does not win", c.steps)
 		}
 	}

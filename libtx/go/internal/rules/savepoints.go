@@ -237,6 +237,7 @@ func (g *Gate) NoteCall(service string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.addCall(g.of(""), service)
+	g.order.hasUnseenWriter = true
 }
 
 func (h *history) addCall(b *branch, service string) {

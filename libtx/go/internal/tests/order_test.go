@@ -2,6 +2,7 @@ package tests
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"net"
 	"os"
@@ -83,6 +84,31 @@ func TestRowLockGuardsACounterInAnotherDatabase(t *testing.T) {
 				s := newScene(t, "pgx")
 				s.compete(func(tx *assent.Tx) error { work(tx, s.bank.direct, s.other.remote); return nil })
 			})
+		})
+	}
+}
+
+// Each client sees only one writer. Both have their connections first, so that the read follows the lock at once.
+func TestRowLockGuardsACounterAcrossACall(t *testing.T) {
+	for _, side := range []string{"caller", "service"} {
+		t.Run(side+"_guards", func(t *testing.T) {
+			withCalls(t, func(t *testing.T, s callScene) {
+				s.compete(func(caller *assent.Tx) error {
+					return caller.Call("bank", func(callContext string) (string, error) {
+						return s.service.Join(ctx, callContext, func(ctx context.Context) error {
+							guard, counter := caller, assent.FromContext(ctx)
+							if side == "service" {
+								guard, counter = counter, guard
+							}
+							s.other.direct(counter, readFirst)
+							s.bank.direct(guard, lockFirst)
+							runner(s.other.direct).raise(counter, readFirst)
+							s.bank.direct(guard, debit)
+							return nil
+						})
+					})
+				})
+			}, "mysql")
 		})
 	}
 }

@@ -16,6 +16,7 @@ public final class CommitOrder {
     private final Set<String> writers = new HashSet<>(); // those that may have written
     private final Set<String> changers = new LinkedHashSet<>(); // those that have changed rows
     private final Set<String> guards = new LinkedHashSet<>(); // the oldest first
+    private boolean hasUnseenWriter;
     private boolean isChosen;
 
     /** Notes a statement on a database. */
@@ -38,22 +39,27 @@ public final class CommitOrder {
         }
     }
 
+    /** Notes a party that may write to any database: a service, or the caller of a joined transaction. */
+    public synchronized void noteUnseenWriter() {
+        hasUnseenWriter = true;
+    }
+
     /** Notes that the program has chosen the order itself. */
     public synchronized void noteCommitLast() {
         isChosen = true;
     }
 
     /**
-     * Returns the resources to mark before the commit. If all writers are guards, the latest one commits first, because
-     * the earlier locks cover its work.
+     * Returns the resources to mark before the commit. If several databases write and all are guards, the latest one
+     * commits first, because the earlier locks cover its work.
      */
     public synchronized List<String> chooseLast() {
-        if (isChosen || writers.size() < 2) {
+        if (isChosen || writers.size() < 2 && !hasUnseenWriter) {
             return List.of();
         }
         List<String> last = new ArrayList<>(guards);
         last.retainAll(writers);
-        if (last.size() == writers.size()) {
+        if (last.size() > 1 && last.size() == writers.size()) {
             last.removeLast();
         }
         return last;

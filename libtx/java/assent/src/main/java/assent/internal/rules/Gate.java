@@ -37,6 +37,9 @@ public final class Gate {
     public Gate(boolean isJoined) {
         this.isJoined = isJoined;
         this.isEmpty = !isJoined; // A joined one never counts as empty, because its caller may have written.
+        if (isJoined) {
+            order.noteUnseenWriter();
+        }
         run.noteWork();
     }
 
@@ -172,6 +175,7 @@ public final class Gate {
     /** Notes a call to a service that joins. */
     public void noteCall(String service) {
         savepoints.noteCall(service);
+        order.noteUnseenWriter();
         noteWrite();
     }
 

@@ -3,6 +3,7 @@ package assent.tests.jta;
 import static assent.tests.jta.Transfers.startThread;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import assent.Call;
 import assent.Rows;
 import assent.tests.Bank;
 import assent.tests.Driver;
@@ -13,11 +14,13 @@ import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.List;
+import java.util.Set;
 import java.util.concurrent.FutureTask;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.EnumSource;
 
 /** A row of the first bank guards a counter in bank_b. */
@@ -80,6 +83,26 @@ class OrderTest {
         }
     }
 
+    /** Each side sees only one writer. Both have their connections first, so that the read follows the lock at once. */
+    @ParameterizedTest
+    @CsvSource({"PGJDBC, true", "PGJDBC, false", "MARIADB, true", "MARIADB, false"})
+    void aLockGuardsAcrossACall(Driver driver, boolean isCallersLock) throws Exception {
+        try (Transfers t = new Transfers(driver)) {
+            compete(t, () -> {
+                Statement caller = (isCallersLock ? t.from : t.to).getConnection().createStatement();
+                call(t, () -> {
+                    Statement service = (isCallersLock ? t.to : t.from).getConnection().createStatement();
+                    Statement guard = isCallersLock ? caller : service;
+                    Statement counter = isCallersLock ? service : caller;
+                    ask(counter, READ);
+                    ask(guard, LOCK);
+                    counter.execute(write(ask(counter, READ) + 1));
+                    guard.execute(DEBIT);
+                });
+            });
+        }
+    }
+
     /** Here bank_b seems to guard, because it writes first. */
     @Test
     void theProgramsOwnMarkWins() throws Exception {
@@ -129,6 +152,14 @@ class OrderTest {
         t.assertMoved(1, RIVALS * ROUNDS);
     }
 
+    private static void call(Transfers t, Transfers.Step service) {
+        Call call = t.assent.transaction().call("bank");
+        call.accept(t.assent.join(call.context(), Set.of(), () -> {
+            service.run();
+            return null;
+        }).text().orElseThrow());
+    }
+
     private static void raise(Transfers t) throws SQLException {
         Transfers.run(t.to, write(ask(t.to, READ) + 1));
     }
@@ -139,9 +170,13 @@ class OrderTest {
 
     private static long ask(DataSource source, String query) throws SQLException {
         try (Connection connection = source.getConnection(); Statement statement = connection.createStatement()) {
-            ResultSet rows = statement.executeQuery(query);
-            rows.next();
-            return rows.getLong(1);
+            return ask(statement, query);
         }
+    }
+
+    private static long ask(Statement statement, String query) throws SQLException {
+        ResultSet rows = statement.executeQuery(query);
+        rows.next();
+        return rows.getLong(1);
     }
 }

@@ -12,7 +12,7 @@ import org.junit.jupiter.params.provider.CsvSource;
 
 /** The choice of the databases that commit last. */
 class CommitOrderTest {
-    /** Each step is a resource's letter and its statement. The resource r is remote. */
+    /** Each step is a resource's letter and its statement. The resource r is remote, and s is a service. */
     @ParameterizedTest
     @CsvSource(delimiter = '|', textBlock = """
             '' | a DELETE FROM t, b DELETE FROM t
@@ -26,6 +26,9 @@ class CommitOrderTest {
             a  | a SELECT n FROM t FOR UPDATE, a DELETE FROM t, r @credit
             r  | r SELECT n FROM t FOR UPDATE, a DELETE FROM t, r DELETE FROM t
             ab | a DELETE FROM t, b SELECT n FROM t FOR UPDATE, b DELETE FROM t, c DELETE FROM t
+            '' | a DELETE FROM t, s call
+            a  | a SELECT n FROM t FOR UPDATE, a DELETE FROM t, s call
+            a  | a DELETE FROM t, b SELECT n FROM t FOR UPDATE, b DELETE FROM t, s call
             """)
     void marksTheWritersThatGuard(String marked, String steps) {
         Gate gate = new Gate(false);
@@ -34,6 +37,8 @@ class CommitOrderTest {
             String text = step.substring(2);
             if (resource.equals("r")) {
                 gate.noteRemote(resource, text, Optional.empty());
+            } else if (resource.equals("s")) {
+                gate.noteCall("stock");
             } else {
                 gate.noteResult(resource, false, List.of(Script.scan(text, Syntax.POSTGRESQL)), gate.mark(), false);
             }
