@@ -35,10 +35,10 @@ func Retry(ctx context.Context, work func(ctx context.Context) error, options ..
 	for _, option := range options {
 		attempts = option.attempts
 	}
-	if attempts < 1 {
-		return invalid("Attempts is %d; pass 1 or more", attempts)
-	}
 	outer, origin := findOpenTx(ctx)
+	if attempts < 1 {
+		return outer.reject("", invalid("Attempts is %d; pass 1 or more", attempts))
+	}
 	if outer != nil || origin == seam.Unidentified || origin == seam.OtherCopy {
 		return work(ctx)
 	}

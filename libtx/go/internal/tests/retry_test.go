@@ -65,6 +65,28 @@ func TestRetryCountsRuns(t *testing.T) {
 	is(t, assent.Retry(ctx, fail, assent.Attempts(0)), assent.ErrInvalid)
 }
 
+func TestRefusedArgumentsForbidTheCommit(t *testing.T) {
+	withClients(t, func(t *testing.T, s scene) {
+		for name, call := range map[string]func(*assent.Tx) error{
+			"Retry":       func(*assent.Tx) error { return assent.Retry(ctx, succeed, assent.Attempts(0)) },
+			"Conn":        func(tx *assent.Tx) error { return second(tx.Conn(ctx, "further", nil)) },
+			"Exec":        func(tx *assent.Tx) error { return second(tx.Exec(ctx, "jobs", "INCR", struct{}{})) },
+			"Export":      func(tx *assent.Tx) error { return second(tx.Export("no name")) },
+			"Call":        func(tx *assent.Tx) error { return tx.Call("no name", nil) },
+			"RequireLock": func(tx *assent.Tx) error { return tx.RequireLock(ctx, nil) },
+			"AfterCommit": func(tx *assent.Tx) error { return tx.AfterCommit(nil) },
+		} {
+			t.Run(name, func(t *testing.T) {
+				is(t, s.transfer(ctx, func(tx *assent.Tx, _ *assent.Conn) error {
+					is(t, call(tx), assent.ErrInvalid)
+					return nil
+				}), assent.ErrRolledBack, assent.ErrInvalid)
+			})
+		}
+		s.expectTransfers(0)
+	})
+}
+
 func TestRetryEndsWithItsContext(t *testing.T) {
 	s := newScene(t, "pgx")
 	short, cancel := context.WithCancel(ctx)

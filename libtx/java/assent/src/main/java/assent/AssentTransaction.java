@@ -7,7 +7,8 @@ import java.time.Duration;
  * A transaction, with what Assent offers beyond Jakarta Transactions.
  *
  * <p>After an {@link AssentException} from one of these methods the transaction can only roll back, even if the program
- * catches it. The exception is {@link AssentException.Code#LOCKED}.
+ * catches it. The exception is {@link AssentException.Code#LOCKED}. A refused argument has the same effect, except in
+ * the methods whose names begin with "set".
  */
 public interface AssentTransaction extends Transaction {
     /**

@@ -121,8 +121,13 @@ public final class AssentTransactionManager extends JtaTransactionManager
     @Override
     protected void doBegin(Object object, TransactionDefinition definition) {
         if (assent.findTransaction().isPresent()) {
-            throw new NestedTransactionNotSupportedException("Assent does not support Propagation.NESTED inside a "
-                    + "transaction. Use REQUIRED or REQUIRES_NEW, or set a savepoint on one Connection");
+            RuntimeException refusal = new NestedTransactionNotSupportedException("Assent does not support "
+                    + "Propagation.NESTED inside a transaction. Use REQUIRED or REQUIRES_NEW, or set a savepoint on "
+                    + "one Connection");
+            if (assent.transactionManager() instanceof Manager manager) {
+                manager.findOwner().orElseThrow().gate().rejectMisuse(refusal);
+            }
+            throw refusal;
         }
         dataSources.checkBeforeBegin();
         AssentTransaction transaction = begin(determineTimeout(definition));

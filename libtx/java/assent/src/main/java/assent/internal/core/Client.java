@@ -84,7 +84,7 @@ public class Client implements Assent {
     @Override
     public <T, E extends Exception> T retry(int attempts, Work<T, E> work) throws E {
         if (attempts < 1) {
-            throw new IllegalArgumentException("attempts is " + attempts + "; pass 1 or more");
+            throw reject(new IllegalArgumentException("attempts is " + attempts + "; pass 1 or more"));
         }
         AssentTransaction current = manager.getTransaction();
         if (current == null) {
@@ -93,8 +93,14 @@ public class Client implements Assent {
         if (current.isJoined()) {
             return work.run();
         }
-        throw new IllegalStateException("retry() cannot repeat a part of a transaction; "
-                + "call it around the @Transactional method, or before begin()");
+        throw reject(new IllegalStateException("retry() cannot repeat a part of a transaction; "
+                + "call it around the @Transactional method, or before begin()"));
+    }
+
+    /** Forbids the commit of the thread's transaction, if it has one. */
+    private RuntimeException reject(RuntimeException error) {
+        manager.findOwner().ifPresent(owner -> owner.gate().rejectMisuse(error));
+        return error;
     }
 
     @Override

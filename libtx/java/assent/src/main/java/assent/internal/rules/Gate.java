@@ -264,6 +264,12 @@ public final class Gate {
         return error;
     }
 
+    /** Like {@link #reject}, for one of Java's own exceptions, as for a null argument. */
+    public RuntimeException rejectMisuse(RuntimeException error) {
+        forbidCommit(new AssentException(Code.INVALID, "a call of Assent has failed: " + error, Blame.NONE, "", error));
+        return error;
+    }
+
     /**
      * Notes an error that the program is about to get from a connection, as a possible cause of the rollback. It does
      * not forbid the commit. The error's cause is the driver's exception.

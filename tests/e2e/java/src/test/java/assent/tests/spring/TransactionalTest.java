@@ -85,10 +85,12 @@ class TransactionalTest extends ShopTestBase {
             accounts.credit(1);
             assertThatThrownBy(() -> runWith(Propagation.NEVER, () -> accounts.credit(2)))
                     .isInstanceOf(IllegalTransactionStateException.class);
-            assertThatThrownBy(() -> runWith(Propagation.NESTED, () -> accounts.credit(2)))
-                    .isInstanceOf(NestedTransactionNotSupportedException.class)
-                    .hasMessageContaining("Propagation.NESTED");
         });
+        assertThatThrownBy(() -> service.run(() -> {
+            accounts.credit(1);
+            assertThatThrownBy(() -> runWith(Propagation.NESTED, () -> accounts.credit(2)))
+                    .isInstanceOf(NestedTransactionNotSupportedException.class);
+        })).isInstanceOf(UnexpectedRollbackException.class).hasMessageContaining("Propagation.NESTED");
         assertThat(credits(1)).isEqualTo(ONCE);
         assertThat(credits(2)).isEqualTo(NONE);
     }
