@@ -130,16 +130,36 @@ public final class AssentTransactionManager extends JtaTransactionManager
             throw refusal;
         }
         dataSources.checkBeforeBegin();
-        AssentTransaction transaction = begin(determineTimeout(definition));
-        ((Scope) object).begun = transaction;
+        Scope scope = (Scope) object;
+        // Suspend another client's transaction, which Spring does not see.
+        if (definition.getPropagationBehavior() == TransactionDefinition.PROPAGATION_REQUIRES_NEW) {
+            scope.suspended = doSuspend(scope);
+        }
         boolean isSetUp = false;
         try {
-            setUp(transaction, definition);
+            scope.begun = begin(determineTimeout(definition));
+            setUp(scope.begun, definition);
             isSetUp = true;
         } finally {
             if (!isSetUp) {
-                rollBack(transaction);
+                undoBegin(scope);
             }
+        }
+    }
+
+    private void undoBegin(Scope scope) {
+        try {
+            if (scope.begun != null) {
+                rollBack(scope.begun);
+            }
+        } finally {
+            resumeOtherClient(scope);
+        }
+    }
+
+    private void resumeOtherClient(Scope scope) {
+        if (scope.suspended != null) {
+            doResume(scope, scope.suspended);
         }
     }
 
@@ -334,10 +354,15 @@ public final class AssentTransactionManager extends JtaTransactionManager
 
     @Override
     protected void doCleanupAfterCompletion(Object object) {
-        rollBackIfOpen(((Scope) object).begun);
-        ((Scope) object).connections.forEach(SharedConnection::unbind);
-        for (LateClose entities : ((Scope) object).entityManagers) {
-            entities.close();
+        Scope scope = (Scope) object;
+        try {
+            rollBackIfOpen(scope.begun);
+            scope.connections.forEach(SharedConnection::unbind);
+            for (LateClose entities : scope.entityManagers) {
+                entities.close();
+            }
+        } finally {
+            resumeOtherClient(scope);
         }
     }
 
@@ -402,6 +427,7 @@ public final class AssentTransactionManager extends JtaTransactionManager
     /** The state of one call of a transactional method. */
     private static final class Scope extends JtaTransactionObject {
         AssentTransaction begun; // null if the method only takes part
+        Object suspended; // another client's transaction, or null
         List<SharedConnection> connections = List.of();
         Set<?> inView = Set.of(); // the holders of the entity managers that outlast the method
         List<LateClose> entityManagers = List.of();

@@ -30,6 +30,7 @@ final class DataSourceGuard {
         this.manager = manager;
         if (manager instanceof Manager own) {
             own.addVoucher(this::accepts);
+            own.addExemption(pool -> outside.stream().anyMatch(known -> leadsTo(known, pool)));
         }
     }
 
@@ -80,6 +81,10 @@ final class DataSourceGuard {
             }
         }
         return strangers;
+    }
+
+    private static boolean leadsTo(DataSource dataSource, DataSource pool) {
+        return dataSource == pool || targetsOf(dataSource).stream().anyMatch(target -> leadsTo(target, pool));
     }
 
     static boolean leadsToWrappedPool(DataSource dataSource) {

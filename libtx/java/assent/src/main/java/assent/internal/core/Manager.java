@@ -37,12 +37,14 @@ import javax.sql.DataSource;
 /** Begins transactions, and knows which one each thread is in. */
 public final class Manager implements TransactionManager, Owners {
     private static final int MAX_TIMEOUT_S = Integer.MAX_VALUE / 1000; // libtx counts milliseconds in 32 bits
+    // All clients share it, so that none can commit beside another's transaction.
+    private static final ThreadLocal<ManagedTransaction> CURRENT = new ThreadLocal<>();
 
     private final SharedBackend backend;
     private final Tracing tracing;
-    private final ThreadLocal<ManagedTransaction> current = new ThreadLocal<>();
     private final ThreadLocal<Duration> timeouts = new ThreadLocal<>();
     private final List<Predicate<DataSource>> vouchers = new CopyOnWriteArrayList<>();
+    private final List<Predicate<DataSource>> exemptions = new CopyOnWriteArrayList<>();
     private final ShardRule shardRule = new ShardRule();
 
     /** Creates a manager whose transactions keep this backend open. */
@@ -70,6 +72,15 @@ public final class Manager implements TransactionManager, Owners {
         return vouchers.stream().anyMatch(voucher -> voucher.test(router));
     }
 
+    /** Adds a check that finds the pools of other clients that may write beside this manager's transactions. */
+    public void addExemption(Predicate<DataSource> exemption) {
+        exemptions.add(exemption);
+    }
+
+    boolean exempts(DataSource pool) {
+        return exemptions.stream().anyMatch(exemption -> exemption.test(pool));
+    }
+
     /** Returns the error of a call that needs a transaction. */
     public static IllegalStateException explainNoTransaction() {
         return new IllegalStateException(
@@ -78,7 +89,7 @@ public final class Manager implements TransactionManager, Owners {
 
     @Override
     public void begin() throws NotSupportedException, SystemException {
-        ManagedTransaction outer = current.get();
+        ManagedTransaction outer = findAny();
         if (outer != null) {
             AssentException refusal = Errors.of(Code.INVALID, "this thread is already in a transaction, and "
                     + "transactions do not nest; do the work in that one, or suspend it first, as "
@@ -86,7 +97,7 @@ public final class Manager implements TransactionManager, Owners {
             throw Exceptions.notSupported(outer.participants().gate().reject(refusal));
         }
         try {
-            current.set(open(false, timeouts.get(), Backend::begin));
+            CURRENT.set(open(false, timeouts.get(), Backend::begin));
         } catch (AssentException e) {
             Runs.current().noteError(e);
             throw Exceptions.system(e);
@@ -176,35 +187,36 @@ public final class Manager implements TransactionManager, Owners {
 
     @Override
     public int getStatus() {
-        ManagedTransaction transaction = current.get();
+        ManagedTransaction transaction = findOwn();
         return transaction == null ? Status.STATUS_NO_TRANSACTION : transaction.getStatus();
     }
 
     @Override
     public AssentTransaction getTransaction() {
-        return current.get();
+        return findOwn();
     }
 
+    /** Also suspends another client's transaction, which any client can resume. */
     @Override
     public Transaction suspend() {
-        return associate(null);
+        return findAny() == null ? null : associate(null);
     }
 
     @Override
     public void resume(Transaction transaction) throws InvalidTransactionException {
-        if (current.get() != null) {
+        if (findAny() != null) {
             throw new IllegalStateException("this thread is already in a transaction; end or suspend it first");
         }
         if (transaction == null) {
             return;
         }
-        if (!(transaction instanceof ManagedTransaction own) || !own.belongsTo(this)) {
-            throw new InvalidTransactionException("the transaction belongs to another manager");
+        if (!(transaction instanceof ManagedTransaction own)) {
+            throw new InvalidTransactionException("the transaction belongs to another manager than Assent's");
         }
         if (!own.isActive()) {
             throw new InvalidTransactionException("the transaction is over");
         }
-        current.set(own);
+        CURRENT.set(own);
     }
 
     @Override
@@ -217,7 +229,26 @@ public final class Manager implements TransactionManager, Owners {
 
     @Override
     public Optional<? extends Owner> findOwner() {
-        return Optional.ofNullable(current.get()).map(ManagedTransaction::participants);
+        return Optional.ofNullable(findOwn()).map(ManagedTransaction::participants);
+    }
+
+    @Override
+    public Optional<? extends Owner> findOwnerBeside(DataSource pool) {
+        return Optional.ofNullable(findAny())
+                .filter(transaction -> transaction.manager() != this && !transaction.manager().exempts(pool))
+                .map(ManagedTransaction::participants);
+    }
+
+    /** Returns the thread's transaction, or null. One that is over counts only for its own client. */
+    private ManagedTransaction findAny() {
+        ManagedTransaction transaction = CURRENT.get();
+        return transaction != null && transaction.isActive() ? transaction : findOwn();
+    }
+
+    /** Returns the thread's transaction, or null if it has none of this client. */
+    private ManagedTransaction findOwn() {
+        ManagedTransaction transaction = CURRENT.get();
+        return transaction != null && transaction.manager() == this ? transaction : null;
     }
 
     /** Registers a broker with the backend. */
@@ -236,7 +267,7 @@ public final class Manager implements TransactionManager, Owners {
     }
 
     ManagedTransaction require() {
-        ManagedTransaction transaction = current.get();
+        ManagedTransaction transaction = findOwn();
         if (transaction == null) {
             throw explainNoTransaction();
         }
@@ -245,14 +276,14 @@ public final class Manager implements TransactionManager, Owners {
 
     /** Puts the thread in this transaction, and returns its previous one. Both may be null. */
     ManagedTransaction associate(ManagedTransaction transaction) {
-        ManagedTransaction previous = current.get();
-        current.set(transaction);
+        ManagedTransaction previous = CURRENT.get();
+        CURRENT.set(transaction);
         return previous;
     }
 
     void dissociate(ManagedTransaction transaction) {
-        if (current.get() == transaction) {
-            current.set(null);
+        if (CURRENT.get() == transaction) {
+            CURRENT.set(null);
         }
     }
 

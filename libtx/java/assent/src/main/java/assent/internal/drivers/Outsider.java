@@ -2,6 +2,7 @@ package assent.internal.drivers;
 
 import assent.AssentException;
 import assent.internal.rules.Runs;
+import assent.internal.rules.sql.Reads;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Method;
 import java.sql.Connection;
@@ -14,7 +15,8 @@ import java.util.Optional;
 
 /**
  * Wraps a connection that was borrowed outside of a transaction, with its statements and results. They work as before,
- * but execute nothing while the thread is in a transaction, because that work would commit alone.
+ * but execute nothing while the thread is in a transaction, because that work would commit alone. In another client's
+ * transaction, they refuse only writes.
  */
 final class Outsider implements InvocationHandler {
     private final Object target;
@@ -77,6 +79,7 @@ final class Outsider implements InvocationHandler {
         String text = arguments != null && arguments.length > 0 && arguments[0] instanceof String first ? first : sql;
         if (mayWrite(method.getName())) {
             checkNoTransaction();
+            checkNoOtherClient(method.getName(), text);
             boolean isAutoCommit = !Runs.isInRun() || loan.pooled.isClosed() || loan.pooled.getAutoCommit();
             loan.session.noteOutside(method.getName().equals("unwrap") ? null : text, isAutoCommit);
         }
@@ -125,12 +128,28 @@ final class Outsider implements InvocationHandler {
     private void checkNoTransaction() throws SQLException {
         Optional<? extends Owner> owner = loan.owners.findOwner();
         if (owner.isPresent() && !(loan.isForLibrary && Independents.isRunning())) {
-            SQLException refusal = Refusals.of(Refusals.INVALID_STATE, loan.origin.resource(), "this connection was "
-                    + "borrowed outside of the transaction, so its work would commit alone; call getConnection() after "
-                    + "the begin");
-            owner.get().gate().forbidCommit((AssentException) refusal.getCause());
-            loan.hasRefused = true;
-            throw refusal;
+            throw refuse(owner.get(), "this connection was borrowed outside of the transaction, so its work would "
+                    + "commit alone; call getConnection() after the begin");
         }
+    }
+
+    private void checkNoOtherClient(String method, String text) throws SQLException {
+        Optional<? extends Owner> owner = loan.owners.findOwnerBeside(loan.origin.pool());
+        if (owner.isPresent() && changesRows(method, text) && !Independents.isRunning()) {
+            throw refuse(owner.get(), "the thread is in a transaction of another client than this pool's, so the "
+                    + "write would commit alone; share one Assent, or suspend that transaction first");
+        }
+    }
+
+    /** A call without a text is a batch, a change through a result, or unwrap(). */
+    private static boolean changesRows(String method, String text) {
+        return !method.equals("unwrap") && (text == null || method.endsWith("Row") || Reads.changesRows(text));
+    }
+
+    private SQLException refuse(Owner owner, String reason) {
+        SQLException refusal = Refusals.of(Refusals.INVALID_STATE, loan.origin.resource(), reason);
+        owner.gate().forbidCommit((AssentException) refusal.getCause());
+        loan.hasRefused = true;
+        return refusal;
     }
 }

@@ -10,7 +10,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIllegalStateException;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import assent.Assent;
+import assent.AssentTransaction;
+import assent.LockMode;
 import assent.tests.Driver;
 import jakarta.transaction.InvalidTransactionException;
 import jakarta.transaction.NotSupportedException;
@@ -21,6 +22,10 @@ import jakarta.transaction.UserTransaction;
 import java.lang.reflect.Proxy;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.sql.Statement;
+import java.time.Instant;
+import java.util.List;
+import java.util.function.Consumer;
 import javax.transaction.xa.XAResource;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -76,6 +81,82 @@ class ManagerTest {
             assertThatThrownBy(t.manager::begin).isInstanceOf(NotSupportedException.class)
                     .hasMessageContaining("suspend");
             assertThat(t.assertCannotCommit()).hasMessageContaining("do not nest");
+        }
+    }
+
+    @Test
+    void anotherClientsBeginIsNestedToo() throws Exception {
+        try (Transfers t = new Transfers(); Transfers other = new Transfers()) {
+            t.manager.begin();
+            t.move(1);
+            assertThatThrownBy(other.manager::begin).isInstanceOf(NotSupportedException.class)
+                    .hasMessageContaining("suspend");
+            assertThat(other.manager.getStatus()).isEqualTo(STATUS_NO_TRANSACTION);
+            assertThat(t.assertCannotCommit()).hasMessageContaining("do not nest");
+        }
+    }
+
+    @Test
+    void aTransactionThatIsOverStopsNoOtherClient() throws Exception {
+        try (Transfers t = new Transfers(); Transfers other = new Transfers()) {
+            t.manager.begin();
+            Transaction transaction = t.manager.getTransaction();
+            startThread(() -> {
+                transaction.rollback();
+                return null;
+            }).get();
+            other.manager.resume(other.manager.suspend());
+            other.move(1);
+            other.transact(() -> other.move(1));
+            t.assertMoved(1, 2);
+        }
+    }
+
+    @Test
+    void anotherClientsPoolOnlyReadsInATransaction() throws Exception {
+        try (Transfers t = new Transfers(); Transfers other = new Transfers()) {
+            t.manager.begin();
+            t.move(1);
+            Transfers.run(other.from, "SELECT version(), count(*) FROM accounts");
+            assertThat(t.manager.getStatus()).isEqualTo(STATUS_ACTIVE);
+            assertThatThrownBy(() -> other.move(2)).isInstanceOf(SQLException.class)
+                    .hasMessageContainingAll("another client", "suspend");
+            try (Connection connection = other.from.getConnection(); Statement batch = connection.createStatement()) {
+                batch.addBatch("UPDATE accounts SET balance = 0 WHERE id = 2");
+                assertThatThrownBy(batch::executeBatch).hasMessageContaining("another client");
+            }
+            assertThat(t.assertCannotCommit()).hasMessageContaining("another client");
+            t.assertMoved(2, 0);
+        }
+    }
+
+    @Test
+    void aRefusedArgumentForbidsTheCommit() throws Exception {
+        List<Consumer<AssentTransaction>> calls = List.of(
+                transaction -> transaction.execute(null, "INCR", "visits"),
+                transaction -> transaction.execute("jobs", null),
+                transaction -> transaction.execute("jobs", "INCR", new Object()),
+                transaction -> transaction.execute("jobs", "SET", "due", Instant.MAX),
+                transaction -> transaction.export(null),
+                transaction -> transaction.call(null),
+                transaction -> transaction.call("no name"),
+                transaction -> transaction.lock(null),
+                transaction -> transaction.lock("stock", LockMode.SHARED, null),
+                transaction -> transaction.requireLock(null),
+                transaction -> transaction.commitLast(null));
+        try (Transfers t = new Transfers()) {
+            for (Consumer<AssentTransaction> call : calls) {
+                t.manager.begin();
+                t.move(1);
+                assertThatThrownBy(() -> call.accept(t.assent.transaction())).isInstanceOf(RuntimeException.class);
+                t.assertCannotCommit();
+            }
+            t.transact(() -> {
+                t.move(1);
+                assertThatThrownBy(() -> t.assent.transaction().setName(null)).isInstanceOf(RuntimeException.class);
+                assertThatThrownBy(() -> t.manager.setTransactionTimeout(-1)).isInstanceOf(SystemException.class);
+            });
+            t.assertMoved(1, 1);
         }
     }
 
@@ -155,11 +236,18 @@ class ManagerTest {
     }
 
     @Test
-    void aManagerResumesOnlyItsOwnTransactions() throws Exception {
-        try (Transfers t = new Transfers(); Assent other = Assent.open()) {
+    void anyClientSuspendsAndResumesTheThreadsTransaction() throws Exception {
+        try (Transfers t = new Transfers(); Transfers other = new Transfers()) {
             t.manager.begin();
-            assertThatThrownBy(() -> other.transactionManager().resume(t.manager.getTransaction()))
-                    .isInstanceOf(InvalidTransactionException.class);
+            t.move(1);
+            Transaction outer = other.manager.suspend();
+            other.transact(() -> other.move(2));
+            other.move(3);
+            other.manager.resume(outer);
+            t.manager.rollback();
+            t.assertMoved(1, 0);
+            t.assertMoved(2, 1);
+            t.assertMoved(3, 1);
         }
     }
 

@@ -176,7 +176,12 @@ class RetryTest {
         try (Transfers t = new Transfers(); Transfers other = new Transfers()) {
             other.transact(() -> assertThatThrownBy(() -> retry(t, 3, () -> {
                 other.move(1);
-                t.transact(() -> run(t.to, CONFLICT));
+                Transaction outer = other.manager.suspend();
+                try {
+                    t.transact(() -> run(t.to, CONFLICT));
+                } finally {
+                    other.manager.resume(outer);
+                }
             })).isInstanceOf(SQLException.class));
             t.assertMoved(1, 1);
         }
@@ -190,6 +195,7 @@ class RetryTest {
                     .isThrownBy(() -> retry(t, 3, () -> t.move(1)))
                     .withMessageContaining("around the @Transactional method");
             assertThat(runs).hasValue(0);
+            assertThat(t.assertCannotCommit()).hasMessageContaining("retry()");
         }
     }
 }

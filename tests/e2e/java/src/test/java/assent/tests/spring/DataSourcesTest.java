@@ -18,7 +18,9 @@ import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
+import org.springframework.transaction.CannotCreateTransactionException;
 import org.springframework.transaction.IllegalTransactionStateException;
+import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionTemplate;
 
 /** Transactions that use other data sources and managers than Assent's. */
@@ -35,14 +37,55 @@ class DataSourcesTest extends ShopTestBase {
     }
 
     @Test
-    void aPoolOfAnotherClientForbidsTheCommit() {
+    void aPoolOfAnotherClientRefusesWrites() {
         try (Assent other = Assent.open(); HikariDataSource pool = Stage.A.pool()) {
             assertThatThrownBy(() -> service.run(() -> {
                 credit(accounts.billing(), 1);
                 credit(other.dataSource("bank_a", pool), 1);
-            })).isInstanceOf(AssentException.class).hasMessageContainingAll("bank_a", "committed already");
+            })).hasMessageContainingAll("bank_a", "another client");
+        }
+        assertThat(credits(1)).isEqualTo(NONE);
+    }
+
+    @Test
+    void aPoolOfAnotherClientCanBeLeftOutside() {
+        try (Assent other = Assent.open(); HikariDataSource pool = Stage.A.pool()) {
+            DataSource proxy = new LazyConnectionDataSourceProxy(other.dataSource("bank_a", pool));
+            manager.leaveOutside(proxy);
+            runAndFail(() -> credit(proxy, 1));
         }
         assertThat(credits(1)).containsExactly(1L, 0L);
+    }
+
+    @Test
+    void anotherClientsTransactionNeedsRequiresNew() {
+        try (Assent other = Assent.open(); HikariDataSource pool = Stage.A.pool()) {
+            DataSource audit = other.dataSource("bank_a", pool);
+            TransactionTemplate inner = new TransactionTemplate(new AssentTransactionManager(other));
+            assertThatThrownBy(() -> service.run(() -> inner.executeWithoutResult(status -> credit(audit, 2))))
+                    .isInstanceOf(CannotCreateTransactionException.class).hasMessageContaining("REQUIRES_NEW");
+            inner.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+            runAndFail(() -> {
+                accounts.credit(1);
+                inner.executeWithoutResult(status -> credit(audit, 2));
+                accounts.credit(1);
+            });
+        }
+        assertThat(credits(1)).isEqualTo(NONE);
+        assertThat(credits(2)).containsExactly(1L, 0L);
+    }
+
+    @Test
+    void aFailedBeginOfAnotherClientResumesTheTransaction() {
+        Assent other = Assent.open();
+        TransactionTemplate inner = new TransactionTemplate(new AssentTransactionManager(other));
+        inner.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+        other.close();
+        runAndFail(() -> {
+            assertThatThrownBy(() -> inner.execute(status -> null)).hasMessageContaining("closed");
+            accounts.credit(1);
+        });
+        assertThat(credits(1)).isEqualTo(NONE);
     }
 
     @Test

@@ -85,6 +85,11 @@ public final class Reads {
         return true;
     }
 
+    /** Returns whether a statement of the text is INSERT, UPDATE, DELETE or the like, in either dialect. */
+    public static boolean changesRows(String text) {
+        return hasWrite(new Lexer(text, Syntax.POSTGRESQL)) || hasWrite(new Lexer(text, Syntax.MYSQL));
+    }
+
     static boolean hasWrite(Lexer lexer) {
         String previous = ";";
         boolean hasWith = false;
