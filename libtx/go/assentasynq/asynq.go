@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 
 	"github.com/hibiken/asynq"
 	"github.com/redis/go-redis/v9"
@@ -28,7 +29,7 @@ func NewClient(resource string, rdb *redis.Client) *asynq.Client {
 	if rdb == nil {
 		panic("assentasynq: NewClient got a nil *redis.Client")
 	}
-	r := router{resource, rdb}
+	r := router{resource, rdb, new(atomic.Bool)}
 	return asynq.NewClientFromRedisClient(redisfront.New(r.process, r.processPipeline))
 }
 
@@ -36,6 +37,8 @@ func NewClient(resource string, rdb *redis.Client) *asynq.Client {
 type router struct {
 	resource string
 	rdb      *redis.Client
+
+	isCompared *atomic.Bool // the agent has accepted rdb's server, or that does not reveal its id
 }
 
 // findTx returns the call's transaction, or nil and no error outside of one.
@@ -138,12 +141,15 @@ func (r router) enqueue(ctx context.Context, t *assent.Tx, command *redis.Cmd) e
 	claims.mu.Lock()
 	defer claims.mu.Unlock()
 	result := rehearsal{reply: replyQueued, writes: true}
+	var runID string
 	err = r.askRedis(ctx, t, func(ctx context.Context) (err error) {
-		result, err = call.rehearse(ctx, r.rdb, claims.mark(r.resource, call.keys))
+		if result, err = call.rehearse(ctx, r.rdb, claims.mark(r.resource, call.keys)); err == nil && result.writes {
+			runID, err = r.readRunID(ctx)
+		}
 		return err
 	})
 	if err == nil && result.writes {
-		err = r.add(ctx, t, call)
+		err = r.add(ctx, t, call, runID, result.freeKeys)
 	}
 	if err != nil {
 		return err
@@ -155,14 +161,40 @@ func (r router) enqueue(ctx context.Context, t *assent.Tx, command *redis.Cmd) e
 	return nil
 }
 
-// add has the agent compare the client's database with the resource's, and keep the call for the commit.
-func (r router) add(ctx context.Context, t *assent.Tx, call scriptCall) error {
-	words := []any{"EVAL", call.source, len(call.keys)}
-	for _, key := range call.keys {
-		words = append(words, []byte(key))
+// readRunID returns the id of the client's server, or "" if the agent need not or cannot compare it.
+func (r router) readRunID(ctx context.Context) (string, error) {
+	if r.isCompared.Load() {
+		return "", nil
 	}
-	words = append(words, call.args...)
-	_, err := t.Exec(ctx, r.resource, "PIPELINE", append([]any{2, "SELECT", r.rdb.Options().DB, len(words)}, words...)...)
+	info, err := r.rdb.InfoMap(ctx, "server").Result()
+	if _, isReply := errors.AsType[redis.Error](err); err != nil && !isReply {
+		return "", err
+	}
+	runID := info["Server"]["run_id"]
+	if runID == "" {
+		r.isCompared.Store(true)
+	}
+	return runID, nil
+}
+
+// add has the agent compare the client's server and database with the resource's, and keep the call for the commit. The
+// vote reserves the free keys, because the script would silently drop a task whose key another client has taken.
+func (r router) add(ctx context.Context, t *assent.Tx, call scriptCall, runID string, freeKeys []string) error {
+	pipeline := []any{2, "SELECT", r.rdb.Options().DB}
+	if runID != "" {
+		pipeline = []any{3, "SELECT", r.rdb.Options().DB, runID}
+	}
+	for _, key := range freeKeys {
+		pipeline = append(pipeline, 2, "RESERVE", []byte(key))
+	}
+	pipeline = append(pipeline, 3+len(call.keys)+len(call.args), "EVAL", call.source, len(call.keys))
+	for _, key := range call.keys {
+		pipeline = append(pipeline, []byte(key))
+	}
+	_, err := t.Exec(ctx, r.resource, "PIPELINE", append(pipeline, call.args...)...)
+	if err == nil && runID != "" {
+		r.isCompared.Store(true)
+	}
 	if errors.Is(err, assent.ErrRefused) && strings.Contains(err.Error(), call.digest()) {
 		return fmt.Errorf("%w; `go run assent/assentasynq/scripts` prints the lines for all of asynq's scripts", err)
 	}

@@ -3,6 +3,9 @@ package queues
 import (
 	"context"
 	"errors"
+	"io"
+	"os"
+	"os/exec"
 	"runtime/pprof"
 	"strings"
 	"sync"
@@ -75,13 +78,25 @@ func TestDuplicatesAreReportedAtOnce(t *testing.T) {
 	}
 }
 
-func TestDuplicateOfAnotherClientIsDroppedAtTheCommit(t *testing.T) {
-	s := newScene(t)
-	s.is(s.debit(func(ctx context.Context) error {
-		s.is(s.enqueue(ctx, "slower", asynq.TaskID("4711")), nil)
-		return s.enqueue(assent.Outside(ctx), "faster", asynq.TaskID("4711"))
-	}), nil)
-	s.expect(1, "pending:faster")
+func TestDuplicateOfAnotherClientRollsBack(t *testing.T) {
+	for name, check := range map[string]struct {
+		option asynq.Option
+		err    error
+	}{"TaskID": {asynq.TaskID("4711"), asynq.ErrTaskIDConflict}, "Unique": {asynq.Unique(time.Hour), asynq.ErrDuplicateTask}} {
+		t.Run(name, func(t *testing.T) {
+			s := newScene(t)
+			rival := asynq.NewClientFromRedisClient(s.rdb)
+			s.is(assent.Retry(s.Context(), func(ctx context.Context) error {
+				return s.client.Do(ctx, func(ctx context.Context) error {
+					must(s.db.ExecContext(ctx, "UPDATE accounts SET balance = balance - 10 WHERE id = 1"))
+					err := s.enqueue(ctx, "a", check.option)
+					_, _ = rival.Enqueue(mail("a"), check.option)
+					return err
+				})
+			}), check.err)
+			s.expect(0, "pending:a")
+		})
+	}
 }
 
 func TestGoroutinesShareTheCheckForDuplicates(t *testing.T) {
@@ -222,6 +237,70 @@ func TestClientOfAnotherDatabase(t *testing.T) {
 	s := newScene(t)
 	s.tasks = assentasynq.NewClient("jobs", s.connect(&redis.Options{Addr: redisAddress, DB: 1}))
 	s.is(s.failEnqueue("the resource has db=0"), assent.ErrRefused)
+}
+
+// startRedis returns a client of a server that no agent knows.
+func (s scene) startRedis() *redis.Client {
+	folder := s.TempDir()
+	server := exec.Command("redis-server", "--port", "0", "--unixsocket", "socket", "--save", "")
+	server.Dir = folder
+	s.is(server.Start(), nil)
+	s.Cleanup(func() { _ = server.Process.Kill(); _ = server.Wait() })
+	stage.Until(s.T, "Redis listens", func() bool { _, err := os.Stat(folder + "/socket"); return err == nil })
+	return s.connect(&redis.Options{Network: "unix", Addr: folder + "/socket"})
+}
+
+func TestClientOfAnotherServer(t *testing.T) {
+	s := newScene(t)
+	s.tasks = assentasynq.NewClient("jobs", s.startRedis())
+	s.is(assenttest.New(t).Client.Do(t.Context(), func(ctx context.Context) error { return s.enqueue(ctx, "unchecked") }), nil)
+	for range 2 {
+		s.is(s.failEnqueue("another server"), assent.ErrRefused)
+	}
+}
+
+// infoCounter counts a client's INFO commands, and answers them with err unless that is nil.
+type infoCounter struct {
+	count int
+	err   error
+}
+
+func (*infoCounter) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (*infoCounter) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func (c *infoCounter) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, command redis.Cmder) error {
+		if command.Name() == "info" {
+			if c.count++; c.err != nil {
+				return c.err
+			}
+		}
+		return next(ctx, command)
+	}
+}
+
+func TestServerIsComparedOnce(t *testing.T) {
+	for user, rule := range map[string]string{"with_info": "+info", "without_info": "-info"} {
+		t.Run(user, func(t *testing.T) {
+			s, infos := newScene(t), &infoCounter{err: io.EOF}
+			must(s.rdb.Do(t.Context(), "ACL", "SETUSER", user, "on", ">secret", "~*", "+@all", rule).Result())
+			defer s.rdb.Do(t.Context(), "ACL", "DELUSER", user)
+			rdb := s.connect(&redis.Options{Addr: redisAddress, Username: user, Password: "secret"})
+			rdb.AddHook(infos)
+			s.tasks = assentasynq.NewClient("jobs", rdb)
+			s.is(s.failEnqueue("cannot reach Redis"), assent.ErrIO)
+			*infos = infoCounter{}
+			for range 2 {
+				s.is(s.debit(func(ctx context.Context) error { return s.enqueue(ctx, "a") }), nil)
+			}
+			s.expect(2, "pending:a", "pending:a")
+			if infos.count != 1 {
+				t.Errorf("the client has sent INFO %d times, want once", infos.count)
+			}
+		})
+	}
 }
 
 func TestScriptThatFailsAtTheCommit(t *testing.T) {
