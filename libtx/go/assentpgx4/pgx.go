@@ -28,11 +28,19 @@ type Conn struct{ branch pgxlink.Branch[*pgx.Conn] }
 // follows another borrower's, with the values of ctx. AfterRelease then precedes it.
 func Connect(ctx context.Context, t *assent.Tx, resource string, pool *pgxpool.Pool) (*Conn, error) {
 	limit := func() int { return int(pool.Stat().MaxConns()) }
-	branch, err := pgxlink.Enlist[*pgx.Conn, *pgconn.PgConn, *pgxpool.Conn, pgxpool.Config](ctx, t, resource, pool, limit, run)
+	hooks := func() pgxlink.Hooks[*pgx.Conn] { return readHooks(pool.Config()) }
+	branch, err := pgxlink.Enlist[*pgx.Conn, *pgconn.PgConn, *pgxpool.Conn](ctx, t, resource, pool, limit, hooks, run)
 	if err != nil {
 		return nil, err
 	}
 	return &Conn{branch}, nil
+}
+
+func readHooks(config *pgxpool.Config) pgxlink.Hooks[*pgx.Conn] {
+	return pgxlink.Hooks[*pgx.Conn]{
+		BeforeAcquire: config.BeforeAcquire,
+		AfterRelease:  config.AfterRelease,
+	}
 }
 
 func run(ctx context.Context, conn *pgx.Conn, text string) seam.Reply {

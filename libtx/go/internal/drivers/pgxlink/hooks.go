@@ -5,7 +5,6 @@ package pgxlink
 
 import (
 	"context"
-	"reflect"
 	"slices"
 
 	"assent/internal/fault"
@@ -13,26 +12,19 @@ import (
 	"assent/internal/seam"
 )
 
-// hooks are those of a pgxpool.Config. Each may be nil.
-type hooks[C any] struct {
-	prepare      func(context.Context, C) (bool, error)
-	afterRelease func(C) bool
+// Hooks are those of a pgxpool.Config. Each may be nil.
+type Hooks[C any] struct {
+	PrepareConn   func(context.Context, C) (bool, error)
+	BeforeAcquire func(context.Context, C) bool
+	AfterRelease  func(C) bool
 }
 
-// readHooks looks the fields up by name, because older versions lack PrepareConn.
-func readHooks[C any](config any) (h hooks[C]) {
-	find := func(name string) any {
-		if field := reflect.ValueOf(config).Elem().FieldByName(name); field.IsValid() {
-			return field.Interface()
-		}
-		return nil
+// prepare runs the hook that the pool would choose.
+func (h Hooks[C]) prepare(ctx context.Context, conn C) (bool, error) {
+	if h.PrepareConn != nil {
+		return h.PrepareConn(ctx, conn)
 	}
-	h.prepare, _ = find("PrepareConn").(func(context.Context, C) (bool, error))
-	h.afterRelease, _ = find("AfterRelease").(func(C) bool)
-	if before, _ := find("BeforeAcquire").(func(context.Context, C) bool); h.prepare == nil && before != nil {
-		h.prepare = func(ctx context.Context, conn C) (bool, error) { return before(ctx, conn), nil }
-	}
-	return h
+	return h.BeforeAcquire(ctx, conn), nil
 }
 
 // A borrower is the turnstile for one call of Enlist.
@@ -51,12 +43,15 @@ func (b *borrower[C]) For(texts []string, args func(int) []any, mayRewrite bool)
 // rollback, which needs no hook.
 func (b *borrower[C]) occupy(ctx context.Context) (err error) {
 	l := b.link
-	if l.occupant == b || l.hooks().prepare == nil || l.pgConn.TxStatus() == 'E' {
+	if l.occupant == b || l.pgConn.TxStatus() == 'E' {
+		return nil
+	}
+	h := l.hooks()
+	if h.PrepareConn == nil && h.BeforeAcquire == nil {
 		return nil
 	}
 	l.occupant, l.hasChanged = nil, true
-	h := l.hooks()
-	isAccepted := h.afterRelease == nil || h.afterRelease(l.Conn)
+	isAccepted := h.AfterRelease == nil || h.AfterRelease(l.Conn)
 	if isAccepted {
 		isAccepted, err = h.prepare(withValues{ctx, context.WithoutCancel(b.ctx)}, l.Conn)
 	}

@@ -124,18 +124,17 @@ type link[C any] struct {
 	isSoiled bool
 
 	// The turnstile's lock guards these.
-	hooks      func() hooks[C] // reads the pool's configuration once, because that makes a deep copy
+	hooks      func() Hooks[C] // reads the pool's configuration once, because that makes a deep copy
 	occupant   *borrower[C]    // the one for which the hooks have set the session up, or nil if that is unknown
 	hasChanged bool            // the hooks have run inside the transaction, so a rollback can undo their work
 }
 
 // Enlist takes a connection from a *pgxpool.Pool, unless the *assent.Tx has one for the resource. run is Run
 // without reflection.
-func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C], Config any](ctx context.Context, tx any, resource string,
+func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C]](ctx context.Context, tx any, resource string,
 	pool interface {
 		Acquire(context.Context) (P, error)
-		Config() *Config
-	}, limit func() int, run func(context.Context, C, string) seam.Reply) (Branch[C], error) {
+	}, limit func() int, readHooks func() Hooks[C], run func(context.Context, C, string) seam.Reply) (Branch[C], error) {
 	b := &borrower[C]{resource: resource, ctx: ctx}
 	open := func(ctx context.Context, turnstile seam.Turnstile) (seam.Link, error) {
 		pooled, err := pool.Acquire(ctx)
@@ -147,7 +146,7 @@ func Enlist[C interface{ PgConn() G }, G PgConn, P Pooled[C], Config any](ctx co
 			return nil, err
 		}
 		return &link[C]{Branch: Branch[C]{pooled.Conn(), turnstile}, pgConn: pooled.Conn().PgConn(), run: run,
-			release: pooled.Release, hooks: sync.OnceValue(func() hooks[C] { return readHooks[C](pool.Config()) }), occupant: b}, nil
+			release: pooled.Release, hooks: sync.OnceValue(readHooks), occupant: b}, nil
 	}
 	l, err := seam.Enlist(ctx, tx, resource, seam.Pool{Key: pool, Limit: limit, Open: open})
 	if err != nil {
