@@ -39,9 +39,6 @@ func (g *turnstile) announce(ctx context.Context, texts ...string) error {
 	if g.wire != nil {
 		return g.announceOnWire(ctx, texts)
 	}
-	if g.kind != seam.MySQL {
-		return nil
-	}
 	for _, text := range texts {
 		for first := g.tx.txn.Announce(g.link, text); first != ""; first = g.tx.txn.Announce(g.link, text) {
 			if err := g.link.Run(ctx, first, true).Err; err != nil {
@@ -56,8 +53,8 @@ func (g *turnstile) announce(ctx context.Context, texts ...string) error {
 // ended.
 func (g *turnstile) announceOnWire(ctx context.Context, texts []string) error {
 	err := g.begin(ctx)
-	for i := 0; err == nil && g.marker == "" && i < len(texts); i++ {
-		g.marker = g.tx.txn.Announce(g.link, texts[i])
+	for i := 0; err == nil && i < len(texts); i++ {
+		g.marker += g.tx.txn.Announce(g.link, texts[i])
 	}
 	if err != nil || g.marker == "" {
 		return err
@@ -74,7 +71,7 @@ func (g *turnstile) announceOnWire(ctx context.Context, texts []string) error {
 
 func (s statements) announce(ctx context.Context, texts []string) error {
 	if s.mayRewrite {
-		texts = []string{""}
+		texts = append([]string{""}, texts...)
 	}
 	return s.turnstile.announce(ctx, texts...)
 }

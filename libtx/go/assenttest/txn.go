@@ -210,7 +210,7 @@ func (t *txn) prepare() error {
 	for _, b := range t.branches {
 		first, _ := t.writers.Load(b.link)
 		isWriter, _ := first.(bool)
-		if err := b.vote(isWriter); err != nil {
+		if err := b.vote(isWriter && !b.isPostgreSQL); err != nil {
 			return t.blame(assent.ErrRolledBack, b, "rolled back", err)
 		}
 	}
