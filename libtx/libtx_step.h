@@ -170,7 +170,7 @@ TX_API void tx_conn_note_write(tx_conn *conn);
  * With TXN_ANNOUNCED, a PostgreSQL branch may get a script for after its BEGIN; report none of that script's
  * results. Without that flag the result is NULL, and it suffices to pass the statements that have one of the
  * words SET, RESET, set_config, NOTIFY and pg_notify. PostgreSQL keeps a SET once the branch is prepared, so
- * the library closes such a connection unless the transaction commits.
+ * the library closes such a connection if the commit fails.
  *
  * Returns NULL, or a statement that is valid until the next call, commit or rollback. Execute that first,
  * discard its result, and call again. It may run during txn_start_exec(), a lock's steps or another enlist. */

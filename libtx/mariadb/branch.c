@@ -488,7 +488,7 @@ static void mariadb_take_ask(struct txn_branch *b, struct mariadb_reply *r)
         m->is_writer = m->question == QUESTION_FLUSH ? !r->rows : mariadb_has_written(&m->facts, r);
     b->wrote = m->is_writer;
     /* The server does not show whether a reader has locked rows. */
-    b->only_locks = !m->is_writer && !m->has_committed;
+    b->only_locks = m->is_locker || (!m->is_writer && !m->has_committed);
     if (m->is_writer)
         mariadb_voted(b);
     else

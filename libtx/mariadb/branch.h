@@ -61,6 +61,7 @@ struct mariadb_branch {
     /* Hints that a driver may set before an operation */
     bool has_reconnected;
     bool is_writer; /* no counters are needed any more. OP_ASK sets it; a driver may with facts.allows_undo */
+    bool is_locker; /* a service's branch that is prepared only for the locks of its queries */
     bool has_statement;  /* the application has announced a statement */
     bool has_only_read;  /* its statements so far write nothing, by the option read_only_selects */
     bool is_announced;   /* it announces them all, and none has come since the commit began */

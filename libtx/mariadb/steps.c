@@ -31,8 +31,9 @@ struct mariadb_steps {
     struct txn_branch *owner;        /* for the thread that cancels */
     struct delegation_target target; /* constant once the branch has begun */
     struct delegation delegation;
-    bool is_ending;           /* the commit or rollback has reached the branch */
-    unsigned writers_missing; /* for mariadb_memory, if this branch begins with a write */
+    bool is_ending;                 /* the commit or rollback has reached the branch */
+    bool has_lock, may_change_rows; /* by the texts of a service's statements */
+    unsigned writers_missing;       /* for mariadb_memory, if this branch begins with a write */
 };
 
 /* What a tx_conn remembers from one branch to the next. */
@@ -339,6 +340,19 @@ static enum mariadb_sql mariadb_steps_take_first(const struct txn_branch *b, con
     return m->is_writer ? SQL_NONE : SQL_STORE_WRITES;
 }
 
+/* A service's reader ends with its vote, but the caller commits later. So prepare one that locks. */
+static void mariadb_steps_note_lock(tx_conn *conn, const char *sql)
+{
+    struct mariadb_steps *l = conn->branch->link;
+
+    l->may_change_rows |=
+        sql == NULL || mariadb_statement_is_write(sql) || mariadb_statement_executes_others(sql);
+    l->has_lock |= sql != NULL && !l->branch.facts.is_read_only && lock_clause_is_in(sql);
+    l->branch.is_locker = l->has_lock && !l->may_change_rows;
+    if (l->has_lock)
+        tx_conn_note_write(conn);
+}
+
 static const char *mariadb_steps_announce(tx_conn *conn, const char *sql)
 {
     enum mariadb_sql first = SQL_NONE;
@@ -352,10 +366,8 @@ static const char *mariadb_steps_announce(tx_conn *conn, const char *sql)
         l->branch.is_announced = l->branch.facts.has_sent_no_xa = false;
     if (l->owner == NULL || l->is_ending)
         return NULL;
-    /* A service's reader ends with its vote. So prepare one that locks, because the caller commits later. */
-    if (conn->branch->txn->join != NULL && sql != NULL && !l->branch.facts.is_read_only &&
-        lock_clause_is_in(sql))
-        tx_conn_note_write(conn);
+    if (conn->branch->txn->join != NULL)
+        mariadb_steps_note_lock(conn, sql);
     if (l->branch.must_compare)
         return NULL;
     if ((!l->branch.has_statement || l->branch.has_only_read) && mariadb_steps_announces(conn))
@@ -432,6 +444,7 @@ static bool mariadb_steps_ready(struct txn_branch *b)
     b->is_presumed = m->is_writer && !has_written;
     m->is_writer = m->is_writer || (has_written && m->facts.allows_undo);
     b->wrote = has_written || m->is_writer;
+    b->only_locks = m->is_locker;
     b->is_empty = m->is_announced && !m->has_statement && !b->wrote;
     return conn_is_usable(b) || branch_refuse_for_now(b, "the connection is lost");
 }

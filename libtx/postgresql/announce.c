@@ -87,9 +87,13 @@ static const char *announce_skip_call(const char *at)
 static bool announce_has_lasting_call(const char *sql)
 {
     while ((sql = strcasestr(sql, "set_config")) != NULL) {
-        const char *end = announce_skip_call(sql), *last = end;
+        const char *end, *last;
 
-        while (last > sql && last[-1] != ',')
+        sql += strlen("set_config");
+        if (sql[strspn(sql, SPACE "\"")] != '(')
+            continue;
+        last = end = announce_skip_call(sql);
+        while (last > sql && strchr(",>=", last[-1]) == NULL)
             last--;
         if (announce_skip_word(announce_skip_comments(last), "true") == NULL)
             return true;

@@ -120,6 +120,8 @@ bool pg_branch_start(struct txn_branch *b, struct pg_command *out)
     l->confirming = false;
     if (b->op == OP_PREPARE)
         pg_system_age(l->system, clock_now_ms());
+    /* A reader that has notified ranks like one with locks, so that the writers have committed before it. */
+    b->only_locks |= l->hints.notified && !l->hints.wrote && !l->hints.is_recovering;
     l->hints.notified = l->hints.notified && (b->txn->join != NULL || txn_is_lone(b->txn));
     l->hints.hides_wal = l->history->hides_wal;
     l->hints.tries_wal = false;

@@ -247,7 +247,7 @@ const char *steps_announce(struct tx_conn *conn, const char *sql)
 
     if (sql != NULL && b->op == OP_NONE) {
         l->has_setting = l->has_setting || pg_text_changes_session(sql);
-        l->branch.hints.notified = l->branch.hints.notified || (b->txn->join != NULL && pg_text_notifies(sql));
+        l->branch.hints.notified = l->branch.hints.notified || pg_text_notifies(sql);
     }
     if (!steps_has_flag(b, TXN_ANNOUNCED) || !l->has_begun || l->mark.is_set)
         return NULL;

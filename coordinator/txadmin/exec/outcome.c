@@ -171,10 +171,16 @@ static bool outputs_are_one(void)
            out.st_ino == err.st_ino;
 }
 
+static const char *choose_title(const struct exec_plan *p, const struct exec_outcome *o)
+{
+    if (p->is_dry_run && o->error.code == TX_OK)
+        return "Dry run passed, and rolled back";
+    return p->is_dry_run && o->error.code == TX_EHEURISTIC ? "Partly rolled back" : outcomes[o->result].title;
+}
+
 enum exit_status outcome_report(struct exec_plan *p, const struct exec_outcome *o)
 {
-    const char *title =
-        p->is_dry_run && o->error.code == TX_OK ? "Dry run passed, and rolled back" : outcomes[o->result].title;
+    const char *title = choose_title(p, o);
 
     /* Use standard error first, because a reader may stall, or drop the end of the output. */
     if (*o->id != '\0' && !outputs_are_one())

@@ -167,7 +167,7 @@ func (r router) readRunID(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	info, err := r.rdb.InfoMap(ctx, "server").Result()
-	if _, isReply := errors.AsType[redis.Error](err); err != nil && !isReply {
+	if isHidden := redis.IsPermissionError(err) || isGenericError(err); err != nil && !isHidden {
 		return "", err
 	}
 	runID := info["Server"]["run_id"]
@@ -175,6 +175,12 @@ func (r router) readRunID(ctx context.Context) (string, error) {
 		r.isCompared.Store(true)
 	}
 	return runID, nil
+}
+
+// isGenericError reports whether Redis has answered with ERR, as it does to an unknown command.
+func isGenericError(err error) bool {
+	reply, isReply := errors.AsType[redis.Error](err)
+	return isReply && strings.HasPrefix(reply.Error(), "ERR")
 }
 
 // add has the agent compare the client's server and database with the resource's, and keep the call for the commit. The

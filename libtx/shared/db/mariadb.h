@@ -86,9 +86,9 @@ enum {
     "the server refused a procedure's ROLLBACK, COMMIT or BEGIN, and a handler hid that; use a savepoint"
 
 /* The reason for the heuristic outcome after MARIADB_NOT_UNDONE. */
-#define MARIADB_NOT_UNDONE_TEXT                                                                               \
-    "the server could not undo a write to a table without transactions, such as MyISAM; check its rows, and " \
-    "convert it to InnoDB"
+#define MARIADB_NOT_UNDONE_TEXT                                                                     \
+    "the server could not undo a write to a table without transactions, such as MyISAM or MEMORY; " \
+    "check its rows, and convert it to InnoDB"
 
 /* The session is gone after any error of the client library, and after the server reports a shutdown, an
  * aborted or killed connection, or an idle timeout. */

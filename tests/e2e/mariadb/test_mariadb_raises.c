@@ -4,6 +4,7 @@
 #include <signal.h>
 
 #include "libtx/libtx_call.h"
+#include "libtx/txn/commit/commit_order.h"
 #include "libtx/txn/core/txn.h"
 #include "tests/lib/kits/mariadb_direct_kit.h"
 #include "tests/lib/kits/step_kit.h"
@@ -381,6 +382,7 @@ TEST(test_a_services_lock_lasts_until_the_callers_commit)
     step_work(&conn, READ, &reply);
     assert_int_equal(txn_start_vote(joined, NULL), TX_OK);
     assert_int_equal(step_run(joined, NULL), TX_OK);
+    assert_int_equal(commit_rank(joined->branches[0]), RANK_LOCKER);
     assert_int_equal(txn_accept(call, txn_vote_text(joined), NULL), TX_OK);
     txn_free(joined);
     assert_int_not_equal(mysql_query(other, READ " NOWAIT"), 0);

@@ -92,11 +92,12 @@ TEST(test_a_rollback_reports_the_write_and_later_ones_do_not)
     assert_nothing_happened("none");
 }
 
-TEST(test_other_warnings_and_temporary_tables_are_no_damage)
+TEST(test_other_warnings_and_temporary_innodb_tables_are_no_damage)
 {
     for (enum way way = 0; way < WAYS; way++) {
         expect_plain_rollback(way, "INSERT IGNORE INTO receipts VALUES ('twice'), ('twice')");
-        expect_plain_rollback(way, "CREATE TEMPORARY TABLE scratch SELECT id FROM accounts");
+        if (!world_is_mysql()) /* which has none in a branch that detaches */
+            expect_plain_rollback(way, "CREATE TEMPORARY TABLE scratch SELECT id FROM accounts");
     }
 }
 
@@ -125,8 +126,6 @@ TEST(test_a_commit_after_a_failed_statement_reports_the_write)
 /* MySQL says nothing once a prepared branch has left its session. */
 TEST(test_a_no_vote_reports_the_write_of_a_prepared_branch)
 {
-    if (world_is_mysql())
-        skip();
     for (int round = 0; round < 10 * WAYS; round++) {
         enum way way = (enum way)(round % WAYS);
         txn *t = begin(way);
@@ -135,7 +134,10 @@ TEST(test_a_no_vote_reports_the_write_of_a_prepared_branch)
         assert_true(try_sql(t, way, LOCK_ROW(1)));
         assert_int_equal(txn_exec(t, "bank_a", "INSERT INTO checked VALUES (1), (1)", 0, NULL, NULL, NULL),
                          TX_OK);
-        expect_heuristic(t, way, true);
+        if (world_is_mysql())
+            assert_in_set(-end(t, way, true, NULL), ((const uintmax_t[]){-TX_EROLLBACK, -TX_EHEURISTIC}), 2);
+        else
+            expect_heuristic(t, way, true);
     }
     assert_nothing_happened("none");
 }
@@ -186,6 +188,7 @@ TEST(test_a_dry_run_reports_the_write)
     world_identity(kit.world, "client", key);
     kit_assert_admin(&kit,
                      WORLD_ARGS("exec", "--identity", key, "--dry-run", "--on", "bank_b", "-c", KEPT_WRITE), 7,
-                     "could not undo a write");
+                     "Partly rolled back");
+
     assert_int_equal(count_kept(), 1);
 }

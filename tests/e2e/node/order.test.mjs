@@ -74,7 +74,7 @@ async function findMarked(context, steps, isService = false) {
   const { StandIn } = await import('../../../build/node/testing/backend.js');
   const { mock } = context.mock.method(Object.getPrototypeOf(new StandIn(false).makeTransaction()), 'commitLast', resource => marked.push(resource.at(-1)));
   const work = async t => {
-    const calls = { export: () => t.export('stock'), named: () => t.execute('other', 'increment') };
+    const calls = { export: () => t.export('stock'), named: () => t.execute('other', 'increment'), job: () => t.execute('jobs', 'INCR', ['n']) };
     for (const step of steps) {
       if (step in calls) {
         await calls[step]();
@@ -96,6 +96,7 @@ for (const [name, expected, ...steps] of [
   ['a lone writer is not marked', '', `a ${LOCK}`, `a ${WRITE}`, `b ${READ}`],
   ['a service counts as a second writer', 'a', `a ${LOCK}`, `a ${WRITE}`, 'export'],
   ['a named statement counts as a second writer', 'a', `a ${LOCK}`, `a ${WRITE}`, 'named'],
+  ['a job is no second writer', '', `a ${LOCK}`, `a ${WRITE}`, 'job'],
   ['a blind write beside a service marks nothing', '', `a ${WRITE}`, 'export'],
   ['a branch that only locks is not marked', '', `m ${LOCK}`, `a ${WRITE}`, `b ${WRITE}`],
   ["a driver's own queries are no reads", '', `a ${WRITE}`, 'b SELECT 1', 'b SELECT oid FROM pg_catalog.pg_type LIMIT 1', `b ${WRITE}`],

@@ -6,11 +6,13 @@
 #include "tests/lib/kits/step_kit.h"
 
 #define NO_VOTE "INSERT INTO checked VALUES (1), (1)" /* violates a deferred constraint */
+#define CONFLICT "INSERT INTO conflicts VALUES (1)"   /* its vote fails with a temporary error */
 #define WRITE "UPDATE accounts SET balance = balance WHERE id = 1"
 
 static const char *const notifiers[] = {"SELECT pg_notify('news', 'x')", "NOTIFY news", "SELECT tell()"};
 enum { NOTIFIERS = sizeof notifiers / sizeof *notifiers, VISIBLE_NOTIFIERS = 2 };
 
+static struct tx_cause cause; /* of commit_in_steps() */
 static PGconn *listener;
 static struct step_conn stepped[2];
 
@@ -32,8 +34,17 @@ FIXTURE(tear_down)
     tear_down_connections(state);
 }
 
+FIXTURE(create_conflicts)
+{
+    world_sql(kit.bank[1], "CREATE TABLE conflicts (n int); GRANT ALL ON conflicts TO PUBLIC;"
+                           "CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql"
+                           " AS 'BEGIN RAISE serialization_failure; END';"
+                           "CREATE CONSTRAINT TRIGGER late AFTER INSERT ON conflicts INITIALLY DEFERRED"
+                           " FOR EACH ROW EXECUTE FUNCTION fail()");
+}
+
 KIT();
-SUITE(.set_up = set_up, .tear_down = tear_down);
+SUITE(.open = create_conflicts, .set_up = set_up, .tear_down = tear_down);
 
 /* The listener's own notification arrives after all earlier ones. */
 static int count_notifications(void)
@@ -66,6 +77,7 @@ static int commit_in_steps(const char *first, const char *second, struct tx_erro
     work_in_steps(t, 1, second);
     assert_int_equal(txn_start_commit(t, TXN_COMPLETED, NULL), TX_OK);
     rc = step_run(t, e);
+    txn_cause(t, &cause, sizeof cause);
     txn_free(t);
     return rc;
 }
@@ -157,7 +169,8 @@ TEST(test_a_setting_does_not_outlive_a_rollback_after_the_prepare)
     for (size_t i = 0; i < sizeof lasting / sizeof *lasting; i++) {
         assert_int_equal(commit_in_steps(lasting[i], WRITE, NULL), TX_OK);
         assert_non_null(stepped[0].pg);
-        assert_int_equal(commit_in_steps(lasting[i], NO_VOTE, &e), TX_EROLLBACK);
+        assert_int_equal(commit_in_steps(lasting[i], CONFLICT, &e), TX_EROLLBACK);
+        assert_false(cause.is_temporary);
         assert_non_null(strstr(e.msg, "closed the connection to bank_a to undo its SET"));
         assert_null(stepped[0].pg);
         assert_non_null(stepped[1].pg);
@@ -169,7 +182,8 @@ TEST(test_a_setting_does_not_outlive_a_rollback_after_the_prepare)
 
 TEST(test_a_connection_stays_if_no_setting_can_outlive_the_rollback)
 {
-    assert_int_equal(commit_in_steps("SET LOCAL app.tenant = 'b'; " WRITE, NO_VOTE, NULL), TX_EROLLBACK);
+    assert_int_equal(commit_in_steps("SET LOCAL app.tenant = 'b'; " WRITE, CONFLICT, NULL), TX_EROLLBACK);
+    assert_true(cause.is_temporary);
     assert_int_equal(commit_in_steps("SET app.tenant = 'b'; " NO_VOTE, WRITE, NULL), TX_EROLLBACK);
     assert_int_equal(commit_in_steps("SET app.tenant = 'b'", NO_VOTE, NULL), TX_EROLLBACK); /* a reader */
     assert_non_null(stepped[0].pg);

@@ -98,13 +98,15 @@ TEST(test_which_texts_change_the_session)
                                           "SELECT set_config($1, $2, $3)",
                                           "SELECT set_config('a', ',true)', 'f')",
                                           "SELECT set_config('a', 'b', true), SET_CONFIG('c', 'd', false)",
-                                          "SELECT set_config"};
+                                          "SELECT set_config("};
     static const char *const passing[] = {"",
                                           ";",
                                           "SET LOCAL ROLE a",
                                           "SET TRANSACTION READ ONLY; set constraints all deferred;",
                                           "UPDATE t\nSET n = 1",
                                           "settle()",
+                                          "SELECT set_config($1, $2, true) AS set_config_1",
+                                          "SELECT set_config('a', 'b', is_local => true)",
                                           "SELECT pg_catalog.set_config('a', f(1, ')'), TRUE ) FROM t, u"};
 
     for (size_t i = 0; i < sizeof lasting / sizeof *lasting; i++)

@@ -3,6 +3,7 @@ package rules
 import (
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // This file chooses the databases that commit last. A row lock may guard data in another database, so the lock's next
@@ -16,7 +17,7 @@ type order struct {
 	changers []string // those that have changed rows, and are no guards yet
 	guards   []string // the oldest first
 
-	hasUnseenWriter bool // a service has got a context
+	hasUnseenWriter bool // a service has got a context, or a named statement has run
 }
 
 // noteStatement reads no more of the text than can still change the order.
@@ -44,11 +45,12 @@ func (o *order) noteStatement(resource string, l lexer) {
 }
 
 // noteRemoteStatement reads the text in both dialects, because the resource's kind is unknown. An export has no
-// text. A bare word is a command for Redis, which commits after the databases anyway.
+// text. A word in capitals is a command for Redis, which commits last anyway. Any other word names a statement.
 func (o *order) noteRemoteStatement(resource, text string) {
-	if text == "" {
-		o.hasUnseenWriter = true
-	} else if !(isLetter(text[0]) && measureWord(text, false) == len(text)) {
+	if !strings.ContainsFunc(text, unicode.IsSpace) {
+		isCommand := text != "" && !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsUpper(r) })
+		o.hasUnseenWriter = o.hasUnseenWriter || !isCommand
+	} else {
 		o.noteStatement(resource, lexer{rest: text})
 		o.noteStatement(resource, lexer{rest: text, isMySQL: true})
 	}

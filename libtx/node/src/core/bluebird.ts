@@ -7,7 +7,7 @@ import { share, shareWithAllVersions } from './copies';
 type Method = (this: unknown, ...args: unknown[]) => unknown;
 type Methods = Record<string, Method | undefined>;
 
-const MAIN_FILE = /[\\/]bluebird[\\/]js[\\/]\w+[\\/]bluebird\.js$/;
+const MAIN_FILE = /[\\/]bluebird[\\/]js[\\/](release|main|zalgo)[\\/]bluebird\.js$/;
 
 /** Whether each main file that has been seen is patched. */
 const files = shareWithAllVersions('Bluebird copies', () => new Map<string, boolean>());

@@ -68,7 +68,7 @@ async function readRunId(client: Client): Promise<string | undefined> {
   try {
     return /^run_id:(\w+)/m.exec(await client.info())?.[1];
   } catch (error) {
-    if (/^(ERR|NOPERM)\b/.test(readMessage(error)) || (error as Error).name === 'ReplyError') return undefined;
+    if (/^(ERR|NOPERM)\b/.test(readMessage(error))) return undefined;
     throw error;
   }
 }

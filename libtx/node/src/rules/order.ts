@@ -7,7 +7,7 @@ const MAY_LOCK = /\bfor\b|lock/i;
 export class CommitOrder {
   /** The program has marked a branch itself. */
   isChosen = false;
-  /** A service, a caller, or an agent's named statement or command may have written. */
+  /** A service, a caller, or an agent's named statement may have written. */
   hasUnseenWriter = false;
   /** The resources that may have written. */
   readonly #writers = new Set<string>();
@@ -27,9 +27,9 @@ export class CommitOrder {
     for (const holder of this.#holders) if (holder !== resource) this.#addGuard(holder);
   }
 
-  /** Notes a remote statement, whose dialect is unknown. A single word is a statement's name, or a command of Redis. */
+  /** Notes a remote statement, whose dialect is unknown. A word in capitals is a command of Redis, which commits last anyway. */
   noteRemote(resource: string, text: string): void {
-    if (!/\s/.test(text)) this.hasUnseenWriter = true;
+    if (!/\s/.test(text)) this.hasUnseenWriter ||= !/^[A-Z]+$/.test(text);
     else for (const dialect of ['postgresql', 'mysql'] as const) this.noteStatement(resource, text, dialect);
   }
 

@@ -43,6 +43,8 @@ public final class Manager implements TransactionManager, Owners {
     private final SharedBackend backend;
     private final Tracing tracing;
     private final ThreadLocal<Duration> timeouts = new ThreadLocal<>();
+    // A transaction that another thread has ended, and that another client has displaced. Its work must still fail.
+    private final ThreadLocal<ManagedTransaction> displaced = new ThreadLocal<>();
     private final List<Predicate<DataSource>> vouchers = new CopyOnWriteArrayList<>();
     private final List<Predicate<DataSource>> exemptions = new CopyOnWriteArrayList<>();
     private final ShardRule shardRule = new ShardRule();
@@ -97,7 +99,7 @@ public final class Manager implements TransactionManager, Owners {
             throw Exceptions.notSupported(outer.participants().gate().reject(refusal));
         }
         try {
-            CURRENT.set(open(false, timeouts.get(), Backend::begin));
+            enter(open(false, timeouts.get(), Backend::begin));
         } catch (AssentException e) {
             Runs.current().noteError(e);
             throw Exceptions.system(e);
@@ -199,7 +201,11 @@ public final class Manager implements TransactionManager, Owners {
     /** Also suspends another client's transaction, which any client can resume. */
     @Override
     public Transaction suspend() {
-        return findAny() == null ? null : associate(null);
+        ManagedTransaction transaction = findAny();
+        if (transaction != null) {
+            transaction.manager().dissociate(transaction);
+        }
+        return transaction;
     }
 
     @Override
@@ -216,7 +222,14 @@ public final class Manager implements TransactionManager, Owners {
         if (!own.isActive()) {
             throw new InvalidTransactionException("the transaction is over");
         }
-        CURRENT.set(own);
+        enter(own);
+    }
+
+    private void enter(ManagedTransaction transaction) {
+        ManagedTransaction over = associate(transaction);
+        if (over != null) {
+            over.manager().displaced.set(over);
+        }
     }
 
     @Override
@@ -248,7 +261,7 @@ public final class Manager implements TransactionManager, Owners {
     /** Returns the thread's transaction, or null if it has none of this client. */
     private ManagedTransaction findOwn() {
         ManagedTransaction transaction = CURRENT.get();
-        return transaction != null && transaction.manager() == this ? transaction : null;
+        return transaction != null && transaction.manager() == this ? transaction : displaced.get();
     }
 
     /** Registers a broker with the backend. */
@@ -284,6 +297,9 @@ public final class Manager implements TransactionManager, Owners {
     void dissociate(ManagedTransaction transaction) {
         if (CURRENT.get() == transaction) {
             CURRENT.set(null);
+        }
+        if (displaced.get() == transaction) {
+            displaced.remove();
         }
     }
 

@@ -145,7 +145,12 @@ public final class Gate {
         // The resource's kind is unknown, and MySQL's rules also read PostgreSQL's savepoints.
         Script script = Script.scan(statement, Syntax.MYSQL);
         savepoints.noteRemote(resource, script, hasWritten);
-        if (!script.onlyVerb().equals(statement)) { // A bare word is a command for Redis.
+        if (statement.chars().noneMatch(Character::isWhitespace)) {
+            // A word in capitals is a command for Redis, which commits last anyway. Any other word names a statement.
+            if (!statement.chars().allMatch(Character::isUpperCase)) {
+                order.noteUnseenWriter();
+            }
+        } else {
             order.noteStatement(resource, script.rowUse());
             order.noteStatement(resource, Script.scan(statement, Syntax.POSTGRESQL).rowUse());
         }

@@ -108,7 +108,10 @@ class ManagerTest {
             other.manager.resume(other.manager.suspend());
             other.move(1);
             other.transact(() -> other.move(1));
+            assertThatThrownBy(() -> t.move(1)).isInstanceOf(SQLException.class);
             t.assertMoved(1, 2);
+            assertThat(t.manager.suspend()).isSameAs(transaction);
+            assertThat(t.manager.getStatus()).isEqualTo(STATUS_NO_TRANSACTION);
         }
     }
 
