@@ -19,6 +19,7 @@ from django.db import (DatabaseError, IntegrityError, InterfaceError, close_old_
 from django.test import override_settings
 from django.utils.connection import ConnectionDoesNotExist
 from django_site import ALL, BANKS, NO_COORDINATOR, Account, add, add_everywhere, connected, denied, gains, once
+from joining import FAIL_TO_PREPARE
 from meddler import Meddler
 
 site, labels = django_site.site, django_site.labels
@@ -270,6 +271,25 @@ def test_retry_gets_past_a_connection_that_breaks_without_a_word():
 
     pay(["bank_b"])
     assert gains() == [2, 2, 2]
+
+
+def test_a_connection_that_was_closed_for_its_set_stays_closed():
+    closed = DatabaseError, InterfaceError
+    sql(connections["default"], "SET search_path = tenant, public")
+    with pytest.raises(assent.RolledBack, match="undo its SET"), atomic("default", "bank_b"):
+        sql(connections["default"], "SET lock_timeout = '1h'")
+        add("default", 10)
+        sql(connections["bank_b"], FAIL_TO_PREPARE)
+    with pytest.raises(closed, match="closed"):
+        add("default", 10)
+    with pytest.raises(closed, match="closed"), atomic("default", "bank_b"):
+        add("default", 10)
+    with pytest.raises(closed, match="closed"):
+        add("default", 10)
+    add("bank_b", 1)
+    close_old_connections()
+    add("default", 1)
+    assert gains() == [1, 1, 0]
 
 
 def test_connections_are_kept_as_the_settings_say(site):

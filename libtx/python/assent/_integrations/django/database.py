@@ -562,6 +562,10 @@ class Database:
                 self._exit(self.exit_outermost, keep)
             elif self.wrapper.closed_in_transaction:
                 self.wrapper.connection = None
+            elif self.is_active and self._has_lost_session():
+                # Keep the closed connection until close_old_connections(), as if the server had hung up. A new
+                # one would lack the request's settings, such as a tenant's search_path.
+                self.wrapper.autocommit = self.wrapper.errors_occurred = True
             elif self.is_active:
                 self._end(keep)
             self._is_kept = keep
@@ -570,6 +574,12 @@ class Database:
             if self._is_waiting:
                 self._stop_waiting()
         self._drop_if_unfit()
+
+    def _has_lost_session(self) -> bool:
+        """True if libtx has closed the connection to undo a SET, because the commit has failed elsewhere."""
+        verdict, wrapper = self._owner._core.verdict, self.wrapper
+        return (verdict is not None and not verdict.retryable and verdict.resource != self.resource
+                and wrapper.vendor == "postgresql" and bool(wrapper.connection and wrapper.connection.closed))
 
     def _end(self, keep: bool) -> None:
         """Return to autocommit. Raise only the error of a commit."""
