@@ -239,3 +239,36 @@ def test_a_handlers_block_adopts_an_alias_beside_djangos_own_transaction(handle,
     with transaction.atomic():
         work(102)
     assert (list_new(), gains()) == ([102], [1, 1, 0])
+
+
+def lock(alias="default"):
+    Account.objects.using(alias).select_for_update().get(id=1)
+
+
+@pytest.mark.parametrize("alias, durable", [("default", False), ("default", True), ("bank_m", False)])
+def test_a_lock_that_would_end_before_the_commit_is_refused(monkeypatch, alias, durable):
+    monkeypatch.setitem(connections["bank_m"].settings_dict, "ASSENT_RESOURCE", "bank_m")
+    with pytest.raises(assent.RolledBack, match="lock"), atomic("bank_b"):
+        add("bank_b", 1)
+        with pytest.raises(assent.UsageError, match=f"{alias}: .*lock.*Name the alias"):
+            with transaction.atomic(alias, durable=durable):
+                lock(alias)
+    assert gains() == [0, 0, 0]
+
+
+def test_the_locks_that_stay_allowed():
+    with transaction.atomic(), atomic("bank_b", durable=True):  # Django's block ends last.
+        with transaction.atomic():
+            lock()
+        add("bank_b", 1)
+    with atomic("bank_b"):
+        with assent.outside(), transaction.atomic():
+            lock()
+        with transaction.atomic("bank_m"):  # It has no ASSENT_RESOURCE.
+            lock("bank_m")
+        with transaction.atomic():
+            lock()
+            with atomic("bank_b"):  # It adopts Django's block.
+                add("bank_b", 1)
+        assert connections["default"].in_atomic_block
+    assert gains() == [0, 2, 0]

@@ -20,7 +20,7 @@ from ..._rules.runs import has_left, is_outside
 from ...errors import Error, Hazard, RolledBack, UsageError
 from .database import (CANNOT_LEAVE, Database, Entry, count_test_blocks, find_start, is_in_djangos_block,
                        is_in_transaction)
-from .outside import CANDIDATES, COVERED
+from .outside import COVERED, find_candidate
 from .settings import USE_TESTING_CLIENT, VENDORS, begins_branches, find_resource, get_client
 from .transaction import NO_END, LazyTransaction
 
@@ -343,14 +343,14 @@ def find_work() -> _Work | None:
 def _list_open_aliases(work: _Work | None) -> list[str]:
     """Return the aliases with ASSENT_RESOURCE that are in Django's own block, such as a signal's sender.
 
-    The program's first block of ours adopts them all. A later one adopts only those that have written.
+    The program's first block of ours adopts them all. A later one adopts only those that have written or locked.
     """
     wrappers = [wrapper for wrapper in connections.all(initialized_only=True)
                 if "ASSENT_RESOURCE" in wrapper.settings_dict]
     if work is None or work.is_djangos:
         return [wrapper.alias for wrapper in wrappers if is_in_djangos_block(wrapper) and not is_outside()]
-    return [wrapper.alias for wrapper in wrappers if (candidate := CANDIDATES.get(id(wrapper)))
-            and candidate.has_written and candidate.gate is work.transaction._core.gate]
+    return [wrapper.alias for wrapper in wrappers
+            if (candidate := find_candidate(wrapper, work.transaction._core.gate)) and candidate.stray_work]
 
 
 def begin_work(aliases: Sequence[str], name: str | None, enter: Entry | None = None) -> _Work:

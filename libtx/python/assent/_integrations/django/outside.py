@@ -1,4 +1,4 @@
-"""Watches the aliases that take no part in a transaction. It refuses the writes of those with ASSENT_RESOURCE.
+"""Watches the aliases that take no part in a transaction. Those with ASSENT_RESOURCE must not write or lock.
 
 It also reports each statement's alias to `retry()`, and the statement too if psycopg2's plain cursor hides it.
 Django's execute wrappers would cover only one thread.
@@ -23,7 +23,7 @@ from ..._drivers.psycopg2_sentry import Psycopg2Sentry
 from ..._drivers.sentry import SENTRIES, read_sql
 from ..._rules.gate import Gate
 from ..._rules.runs import find_enclosing, find_source, list_watching, note_end
-from ..._rules.sql import changes_rows
+from ..._rules.sql import changes_rows, takes_lock
 from ..request import find_request
 from .settings import VENDORS
 
@@ -34,12 +34,13 @@ _SESSION_FIELDS = "session_key", "session_data", "expire_date"
 class Candidate:
     """Django's own block, opened inside a transaction on an alias that takes no part.
 
-    A handler's block may still adopt it, so its writes are refused only at its end.
+    If a handler's block may still adopt it, its writes and locks are refused only at its end.
     """
 
     gate: Gate
     depth: int  # the length of savepoint_ids in it
-    has_written: bool = False
+    is_adoptable: bool
+    stray_work: str | None = None  # describes its first write or lock
 
 
 COVERED: set[int] = set()  # the id() of each of Django's connections that is in a block of ours
@@ -62,22 +63,33 @@ def _writes_cache_or_session(wrapper: Any, text: str) -> bool:
                for verb in ("INSERT INTO", "UPDATE", "DELETE FROM"))
 
 
-def refuse_write(gate: Gate, alias: str) -> NoReturn:
-    gate.refuse_beside(f"{alias}: the write",
-                       "Name the alias in assent.django.atomic(), and write in that block's thread")
+def refuse_work(gate: Gate, alias: str, work: str) -> NoReturn:
+    gate.refuse_beside(f"{alias}: {work}",
+                       "Name the alias in assent.django.atomic(), and use it in that block's thread")
 
 
-def _check_write(wrapper: Any, sql: object) -> None:
+def find_candidate(wrapper: Any, gate: Gate) -> Candidate | None:
+    candidate = CANDIDATES.get(id(wrapper))
+    return candidate if candidate and candidate.gate is gate else None
+
+
+def _check_statement(wrapper: Any, sql: object) -> None:
     """Leave a joined request alone, which refuses every stray statement."""
     if not (block := find_enclosing()) or find_request():
         return
     if wrapper.alias in block.gate.left_out or id(wrapper.connection) in SENTRIES:
         return
-    text = read_sql(sql, wrapper.connection)
-    if changes_rows(text, wrapper.vendor == "postgresql") and not _writes_cache_or_session(wrapper, text):
-        if not (candidate := CANDIDATES.get(id(wrapper))) or candidate.gate is not block.gate:
-            refuse_write(block.gate, wrapper.alias)
-        candidate.has_written = True
+    text, is_postgresql = read_sql(sql, wrapper.connection), wrapper.vendor == "postgresql"
+    candidate = find_candidate(wrapper, block.gate)
+    if changes_rows(text, is_postgresql) and not _writes_cache_or_session(wrapper, text):
+        work = "the write"
+    elif candidate and takes_lock(text, is_postgresql):  # An older block's lock outlasts the transaction.
+        work = "the lock would end too early, because its block"
+    else:
+        return
+    if not (candidate and candidate.is_adoptable):
+        refuse_work(block.gate, wrapper.alias, work)
+    candidate.stray_work = candidate.stray_work or work
 
 
 def _is_psycopg2(connection: object) -> bool:
@@ -87,7 +99,7 @@ def _is_psycopg2(connection: object) -> bool:
 def _watch_statements(execute: Callable[..., object]) -> Callable[..., object]:
     def run(cursor: Any, sql: object, *arguments: object, **options: object) -> object:
         if id(cursor.db) not in COVERED and "ASSENT_RESOURCE" in cursor.db.settings_dict:
-            _check_write(cursor.db, sql)
+            _check_statement(cursor.db, sql)
         # Skip SQLite, whose connections allow no weak reference.
         if list_watching() and cursor.db.vendor in VENDORS and (connection := cursor.db.connection) is not None:
             find_source(connection).origin = alias = find_source(cursor.db.alias)
