@@ -52,6 +52,15 @@ def test_the_guards_commit_last(steps, last):
     assert "".join(sorted(order.choose_last())) == last
 
 
+@pytest.mark.parametrize("statement, last", [("@pay", ["a"]), ("RPUSH", [])])
+def test_a_named_statement_is_a_second_writer_but_a_redis_command_is_not(statement, last):
+    order = CommitOrder()
+    order.note_remote("a", LOCK_OTHER)
+    order.note_remote("a", DEBIT)
+    order.note_remote("b", statement)
+    assert order.choose_last() == last
+
+
 @pytest.mark.parametrize("guard", [LOCK_OTHER, "UPDATE accounts SET balance = balance WHERE id = 2"])
 def test_a_lock_guards_a_counter_in_another_database(client, guard):
     def count(_):

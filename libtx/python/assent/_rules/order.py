@@ -9,7 +9,7 @@ class CommitOrder:
     It orders only the branches that may have written. libtx ranks those that only hold locks.
     """
 
-    has_unseen_writer = False  # a service, or an agent's named statement or command
+    has_unseen_writer = False  # a service, or an agent's named statement
     _latest: tuple[str, str | None, bool | None] = "", None, None
 
     def __init__(self) -> None:
@@ -38,10 +38,10 @@ class CommitOrder:
 
     def note_remote(self, resource: str, sql: str) -> None:
         self.used.add(resource)
-        if len(sql.split(maxsplit=1)) > 1:
-            self.note_statement(resource, sql, is_postgresql="`" not in sql, has_escapes=None)
-        else:
+        if sql.startswith("@"):
             self.has_unseen_writer = True
+        elif len(sql.split(maxsplit=1)) > 1:  # Skip a Redis command, because Redis commits last anyway.
+            self.note_statement(resource, sql, is_postgresql="`" not in sql, has_escapes=None)
 
     def note_unseen(self, resource: str) -> None:
         """Assume that the resource has locked and written, because some of its statements are unknown."""
