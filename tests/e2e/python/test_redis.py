@@ -15,7 +15,7 @@ import pytest
 import redis.asyncio
 from assent._native.libtx import libtx
 from assent.django import atomic
-from banks import BANK_A, balances, before_next, python, sql
+from banks import BANK_A, balances, before_next, python, sql, wait_until
 from blocks import failing
 from django.db import transaction
 from django.test import TestCase, override_settings
@@ -235,6 +235,26 @@ def test_a_server_is_identified_only_once(r, monkeypatch, may_ask):
     finally:
         r.acl_deluser("shop")
     assert (mails(r), len(asked)) == (list("012"), 1)
+
+
+def test_a_busy_server_is_asked_again(r, stranger):
+    def is_busy():
+        try:
+            return not stranger.ping()
+        except redis.ResponseError:
+            return True
+
+    stranger.config_set("lua-time-limit", 1)
+    with assent.Client() as client, redis.from_url(stranger.url, single_connection_client=True) as looping:
+        looping.connection.send_command("EVAL", "while true do end", 0)
+        wait_until(is_busy)
+        with pytest.raises(redis.ResponseError, match="BUSY"), client.transaction() as t:
+            enlisted(t, stranger)
+        stranger.script_kill()
+        wait_until(lambda: not is_busy())
+        with pytest.raises(assent.RolledBack, match="another server"), client.transaction() as t:
+            enlisted(t, stranger).rpush("mail", "lost")
+    assert mails(r) == []
 
 
 def test_only_a_real_client_needs_to_reach_the_server(client, tmp_path):

@@ -61,6 +61,8 @@ class _Diversion:
         [reply] = await finish(self.run_directly("INFO", "server", raise_on_error=False))
         if isinstance(reply, dict) and reply.get("run_id"):
             core.outbox.note_server(server, str(reply["run_id"]))
+        elif isinstance(reply, Exception) and getattr(reply, "status_code", "ERR") not in ("ERR", "NOPERM"):
+            raise reply  # Fail as after a connection error, because a state such as BUSY passes.
         else:  # An ACL or a proxy hides it.
             core.backend.settled_servers.add(server)
 
