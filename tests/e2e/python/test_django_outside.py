@@ -272,3 +272,40 @@ def test_the_locks_that_stay_allowed():
                 add("bank_b", 1)
         assert connections["default"].in_atomic_block
     assert gains() == [0, 2, 0]
+
+
+@pytest.mark.parametrize("around", [contextlib.nullcontext, transaction.atomic])
+def test_a_hook_on_a_declared_alias_waits_for_the_commit(around):
+    def note(name):
+        with around():
+            transaction.on_commit(lambda: calls.append((name, connections["bank_b"].in_atomic_block)))
+
+    calls = []
+    with failing(atomic("bank_b")):
+        note("rolled back")
+    with atomic("bank_b", "bank_m"):
+        note("kept")
+        with failing(atomic("bank_m")):
+            note("undone")
+        with failing(transaction.atomic()):
+            note("undone by Django")
+        with assent.outside():
+            note("outside")
+        with around():
+            transaction.on_commit(lambda: 1 / 0, robust=True)
+        add("bank_b", 1)
+    assert (calls, gains()) == ([("outside", True), ("kept", False)], [0, 1, 0])
+
+
+def test_the_hooks_that_stay_with_their_alias(monkeypatch):
+    calls = []
+    with transaction.atomic():
+        with atomic("bank_b", durable=True):
+            transaction.on_commit(lambda: calls.append("enclosing"))
+            transaction.on_commit(lambda: calls.append("undeclared"), "bank_m")
+            assert calls == ["undeclared"]
+        assert calls == ["undeclared"]
+    monkeypatch.setitem(connections["bank_m"].settings_dict, "ASSENT_ATOMIC", True)
+    with failing(transaction.atomic("bank_m")):
+        transaction.on_commit(lambda: calls.append("left out"))
+    assert calls == ["undeclared", "enclosing", "left out"]

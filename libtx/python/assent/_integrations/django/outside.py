@@ -39,6 +39,7 @@ class Candidate:
 
     gate: Gate
     depth: int  # the length of savepoint_ids in it
+    n_hooks: int  # those of a `TestCase`, or of a library that has patched `Atomic.__enter__()`
     is_adoptable: bool
     stray_work: str | None = None  # describes its first write or lock
 
