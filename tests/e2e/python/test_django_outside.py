@@ -309,3 +309,10 @@ def test_the_hooks_that_stay_with_their_alias(monkeypatch):
     with failing(transaction.atomic("bank_m")):
         transaction.on_commit(lambda: calls.append("left out"))
     assert calls == ["undeclared", "enclosing", "left out"]
+
+
+def test_the_refusal_shows_the_statements_start_without_its_strings():
+    with pytest.raises(assent.UsageError, match='the write `INSERT INTO "accounts" '), atomic("bank_b"):
+        create(101)
+    with pytest.raises(assent.UsageError, match="`DELETE FROM accounts WHERE id = …`"), atomic("bank_b"):
+        sql(connections["default"], "DELETE FROM accounts\n WHERE id = '4711'")

@@ -28,6 +28,7 @@ from ..request import find_request
 from .settings import VENDORS
 
 _SESSION_FIELDS = "session_key", "session_data", "expire_date"
+_QUOTED_CHARACTERS = 60
 
 
 @dataclasses.dataclass
@@ -64,6 +65,12 @@ def _writes_cache_or_session(wrapper: Any, text: str) -> bool:
                for verb in ("INSERT INTO", "UPDATE", "DELETE FROM"))
 
 
+def _quote_start(text: str) -> str:
+    """Stop at the first string, which may be a secret."""
+    start = text[:_QUOTED_CHARACTERS].partition("'")[0]
+    return f"`{' '.join(start.split())}{'' if start == text else ' …'}`"
+
+
 def refuse_work(gate: Gate, alias: str, work: str) -> NoReturn:
     gate.refuse_beside(f"{alias}: {work}",
                        "Name the alias in assent.django.atomic(), and use it in that block's thread")
@@ -83,9 +90,9 @@ def _check_statement(wrapper: Any, sql: object) -> None:
     text, is_postgresql = read_sql(sql, wrapper.connection), wrapper.vendor == "postgresql"
     candidate = find_candidate(wrapper, block.gate)
     if changes_rows(text, is_postgresql) and not _writes_cache_or_session(wrapper, text):
-        work = "the write"
+        work = f"the write {_quote_start(text)}"
     elif candidate and takes_lock(text, is_postgresql):  # An older block's lock outlasts the transaction.
-        work = "the lock would end too early, because its block"
+        work = f"the lock of {_quote_start(text)} would end too early, because its block"
     else:
         return
     if not (candidate and candidate.is_adoptable):
