@@ -62,6 +62,15 @@ def test_two_blocks_are_refused(banks):
     assert banks.balances() == UNCHANGED
 
 
+@synchronous
+def test_a_second_block_on_the_session_is_sent_to_the_outer_one(banks):
+    with atomic(banks.client, banks.session, banks.engines):
+        with pytest.raises(assent.UsageError, match="outer block"):
+            atomic(banks.client, banks.session, banks.engines).__enter__()
+        transfer(banks.session)
+    assert banks.balances() == MOVED
+
+
 def deposit_through(engine):
     with engine.begin() as connection:
         connection.execute(text(READ))

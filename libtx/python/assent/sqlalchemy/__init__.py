@@ -13,6 +13,7 @@ from .._integrations.request import Request, find_request
 from .._integrations.sqlalchemy.bridge import AsyncBridge, Bridge
 from .._integrations.sqlalchemy.engines import read_engines
 from .._integrations.sqlalchemy.sharing import adopt_engines, open_share, watch_engines
+from .._integrations.sqlalchemy.watch import is_in_block
 
 if TYPE_CHECKING:  # It needs greenlet, which a synchronous program may lack.
     from sqlalchemy.ext.asyncio import AsyncEngine, AsyncSession, async_scoped_session
@@ -111,5 +112,8 @@ def _find_session(given: Any, kind: type, scoped_kind: type) -> Any:
 def _check_session(session: Session) -> None:
     if session.twophase:
         raise UsageError("the session has twophase=True. Remove that, because Assent prepares the branches")
+    if is_in_block(session):
+        raise UsageError("the session is in an atomic() already. Do the work in that outer block. To undo only "
+                         "a part, use session.begin_nested()")
     if find_library("sqlalchemy").read_method(session, "in_transaction")():
         raise UsageError("the session is in a transaction already; call its commit() or rollback() first")

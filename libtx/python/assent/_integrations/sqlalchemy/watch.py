@@ -158,6 +158,10 @@ class Watch:
             _connecting.reset(token)
 
 
+def is_in_block(session: Session) -> bool:
+    return session in _watches
+
+
 def _has_listeners(target: Any, name: str) -> bool:
     """True if the program has a listener for the event. Those of SQLAlchemy and of this module do not count."""
     return any(not str(getattr(listener, "__module__", "")).startswith(("sqlalchemy.", __name__))
