@@ -239,6 +239,12 @@ def test_the_error_names_the_setting(monkeypatch, package):
         assert not connections["default"].in_atomic_block
         with atomic("default"), pytest.raises(assent.UsageError, match="ASSENT_ATOMIC"), atomic("bank_m"):
             pytest.fail("entered")
+        monkeypatch.setitem(connections["bank_m"].settings_dict, "ASSENT_RESOURCE", "bank_m")
+        with pytest.raises(assent.UsageError, match=r"assent\.outside\(\)"), atomic("default"):
+            pytest.fail("entered")
+        with assent.outside(), atomic("default"):
+            add("default", 1)
+    assert gains() == [1, 0, 0]
 
 
 @once

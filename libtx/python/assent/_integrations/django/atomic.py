@@ -61,7 +61,8 @@ def _check_adoption(wrapper: Any, is_real: bool) -> None:
         if wrapper.settings_dict["ATOMIC_REQUESTS"]:
             remedy += f'. For ATOMIC_REQUESTS, it is enough to add "{MIDDLEWARE}" to MIDDLEWARE'
         raise UsageError(f"{problem}, and MariaDB and MySQL cannot turn an open transaction into a branch. "
-                         + remedy)
+                         f"{remedy}. If the inner block does not name this alias and may commit alone, put it "
+                         "into `with assent.outside():`")
     if find_start(wrapper) is None:
         raise UsageError(f'{problem}, which began before Assent was imported. Add "assent.django" to '
                          "INSTALLED_APPS")
