@@ -344,7 +344,7 @@ def find_work() -> _Work | None:
 def _list_open_aliases(work: _Work | None) -> list[str]:
     """Return the aliases with ASSENT_RESOURCE that are in Django's own block, such as a signal's sender.
 
-    The program's first block of ours adopts them all. A later one adopts only those that have written or locked.
+    The program's first block of ours adopts them all. A later one adopts those that have written or locked.
     """
     wrappers = [wrapper for wrapper in connections.all(initialized_only=True)
                 if "ASSENT_RESOURCE" in wrapper.settings_dict]
