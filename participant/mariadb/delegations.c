@@ -24,7 +24,7 @@ static void delegation_end(struct delegation *d, struct rm_mariadb_conn *c, enum
 {
     if (c != NULL)
         rm_mariadb_conn_release(c, true);
-    d->done(d->arg, &(struct rm_answer){outcome, d->text, NULL, {0}});
+    d->done(d->arg, &(struct rm_answer){outcome, d->text, NULL, {0}, NULL});
     free(d);
 }
 

@@ -162,7 +162,7 @@ struct status_query {
 
 static void status_end(struct status_query *s, enum rm_outcome outcome, const char *text)
 {
-    struct rm_answer a = {outcome, text, s->evidence, {0}};
+    struct rm_answer a = {outcome, text, s->evidence, {0}, NULL};
 
     if (s->conn != NULL)
         rm_mariadb_conn_release(s->conn, true);

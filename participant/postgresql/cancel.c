@@ -40,7 +40,7 @@ struct pg_cancel {
 
 static void cancel_end(struct pg_cancel *k, enum rm_outcome outcome, const char *text)
 {
-    k->done(k->arg, &(struct rm_answer){outcome, text, NULL, {0}});
+    k->done(k->arg, &(struct rm_answer){outcome, text, NULL, {0}, NULL});
     free(k);
 }
 

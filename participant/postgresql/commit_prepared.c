@@ -9,7 +9,7 @@
 
 void commit_prepared_end(struct pg_commit_prepared *p, enum rm_outcome outcome, const char *text)
 {
-    struct rm_answer a = {outcome, text, p->evidence[0] == '\0' ? NULL : p->evidence, {0}};
+    struct rm_answer a = {outcome, text, p->evidence[0] == '\0' ? NULL : p->evidence, {0}, NULL};
 
     if (outcome == RM_HAZARD && p->is_unproven)
         a.cause.reason = WIRE_REASON_UNPROVEN;

@@ -93,7 +93,7 @@ static struct pg_resolve_staged *resolve_of(struct pg_operation *op)
 
 static void resolve_end(struct pg_resolve_staged *s, enum rm_outcome outcome, const char *text)
 {
-    struct rm_answer a = {outcome, text, s->evidence[0] == '\0' ? NULL : s->evidence, {0}};
+    struct rm_answer a = {outcome, text, s->evidence[0] == '\0' ? NULL : s->evidence, {0}, NULL};
 
     if (s->conn != NULL)
         rm_pg_conn_release(s->conn, true);

@@ -136,7 +136,7 @@ const char *rm_branch_evidence(const struct rm_branch_common *c)
 
 void rm_branch_answer_evidence(struct rm_branch_common *c, enum rm_outcome outcome, const char *text)
 {
-    struct rm_answer a = {outcome, text, outcome == RM_DONE ? rm_branch_evidence(c) : NULL, c->cause};
+    struct rm_answer a = {outcome, text, outcome == RM_DONE ? rm_branch_evidence(c) : NULL, c->cause, NULL};
     rm_answer_cb done = c->evidence_done;
 
     c->has_evidence = outcome == RM_DONE;

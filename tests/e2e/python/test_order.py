@@ -52,7 +52,7 @@ def test_the_guards_commit_last(steps, last):
     assert "".join(sorted(order.choose_last())) == last
 
 
-@pytest.mark.parametrize("statement, last", [("@pay", ["a"]), ("RPUSH", [])])
+@pytest.mark.parametrize("statement, last", [("@pay", ["a"]), ("pay", ["a"]), ("RPUSH", [])])
 def test_a_named_statement_is_a_second_writer_but_a_redis_command_is_not(statement, last):
     order = CommitOrder()
     order.note_remote("a", LOCK_OTHER)

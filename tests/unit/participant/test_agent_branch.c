@@ -215,7 +215,7 @@ static void answer(const struct step *s)
 
     assert_non_null(done);
     x.done = NULL;
-    done(x.arg, &(struct rm_answer){(enum rm_outcome)s->value, s->text, s->evidence, {0}});
+    done(x.arg, &(struct rm_answer){(enum rm_outcome)s->value, s->text, s->evidence, {0}, NULL});
 }
 
 /* Advances the clock, and logs each action of the agent with the elapsed time. */

@@ -47,7 +47,7 @@ static const struct rm_ops ops = {.kind = "test", .status = take_status, .identi
 
 static void answer_all(struct rm *rm)
 {
-    const struct rm_answer unknown = {RM_UNKNOWN, "why", NULL, {0}};
+    const struct rm_answer unknown = {RM_UNKNOWN, "why", NULL, {0}, NULL};
 
     for (unsigned i = 0; i < rm->asked; i++) {
         if (rm->questions[i].status != NULL)

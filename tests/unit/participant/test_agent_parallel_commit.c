@@ -118,7 +118,7 @@ static void fake_commit(struct rm *r, const struct rm_prepared *f, rm_answer_cb 
     snprintf(r->committed_by, sizeof r->committed_by, "%s", f->evidence == NULL ? "nothing" : f->evidence);
     r->by_application = f->by_application;
     r->prepared[0] = '\0';
-    fake_answer((struct rm_answer){RM_DONE, NULL, NULL, {0}}, done, arg);
+    fake_answer((struct rm_answer){RM_DONE, NULL, NULL, {0}, NULL}, done, arg);
 }
 
 static void fake_list(struct rm *r, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
@@ -228,10 +228,10 @@ static void answers(struct rm_answer first, struct rm_answer then)
         rm.answers[i] = i == 0 ? first : then;
 }
 
-static const struct rm_answer prepared = {RM_DONE, NULL, "xid=5", {0}},
-                              gone = {RM_NOT_FOUND, "it is gone", NULL, {0}},
-                              alive = {RM_UNKNOWN, "it lives", NULL, {0}},
-                              forbidden = {RM_FAILED, "GRANT this", NULL, {0}};
+static const struct rm_answer prepared = {RM_DONE, NULL, "xid=5", {0}, NULL},
+                              gone = {RM_NOT_FOUND, "it is gone", NULL, {0}, NULL},
+                              alive = {RM_UNKNOWN, "it lives", NULL, {0}, NULL},
+                              forbidden = {RM_FAILED, "GRANT this", NULL, {0}, NULL};
 
 FIXTURE(set_up)
 {

@@ -38,10 +38,10 @@ class CommitOrder:
 
     def note_remote(self, resource: str, sql: str) -> None:
         self.used.add(resource)
-        if sql.startswith("@"):
-            self.has_unseen_writer = True
-        elif len(sql.split(maxsplit=1)) > 1:  # Skip a Redis command, because Redis commits last anyway.
+        if len(sql.split(maxsplit=1)) > 1:
             self.note_statement(resource, sql, is_postgresql="`" not in sql, has_escapes=None)
+        elif not (sql.isalpha() and sql.isupper()):  # Skip a Redis command, because Redis commits last anyway.
+            self.has_unseen_writer = True
 
     def note_unseen(self, resource: str) -> None:
         """Assume that the resource has locked and written, because some of its statements are unknown."""
