@@ -104,9 +104,10 @@ static bool announce_has_lasting_call(const char *sql)
 
 bool pg_text_changes_session(const char *sql)
 {
-    for (const char *at = sql; at != NULL; at = strchr(at, ';')) {
+    for (const char *at = sql; *at != '\0'; at += strcspn(at, ";")) {
         at = announce_skip_comments(at + strspn(at, ";"));
-        if (announce_is_lasting_set(at))
+        /* A comment that cannot be skipped may hide any statement. */
+        if (announce_is_lasting_set(at) || strncmp(at, "/*", 2) == 0)
             return true;
     }
     return announce_has_lasting_call(sql);

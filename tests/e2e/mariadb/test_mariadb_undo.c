@@ -63,6 +63,13 @@ static void expect_heuristic(txn *t, enum way way, bool commits)
         fail_msg("%d %s", e.code, e.msg);
 }
 
+static void expect_no_commit(txn *t, enum way way)
+{
+    int rc = end(t, way, true, NULL);
+
+    assert_true(rc == TX_EROLLBACK || rc == TX_EHEURISTIC);
+}
+
 static void expect_plain_rollback(enum way way, const char *sql)
 {
     txn *t = begin(way);
@@ -135,7 +142,7 @@ TEST(test_a_no_vote_reports_the_write_of_a_prepared_branch)
         assert_int_equal(txn_exec(t, "bank_a", "INSERT INTO checked VALUES (1), (1)", 0, NULL, NULL, NULL),
                          TX_OK);
         if (world_is_mysql())
-            assert_in_set(-end(t, way, true, NULL), ((const uintmax_t[]){-TX_EROLLBACK, -TX_EHEURISTIC}), 2);
+            expect_no_commit(t, way);
         else
             expect_heuristic(t, way, true);
     }
@@ -189,6 +196,5 @@ TEST(test_a_dry_run_reports_the_write)
     kit_assert_admin(&kit,
                      WORLD_ARGS("exec", "--identity", key, "--dry-run", "--on", "bank_b", "-c", KEPT_WRITE), 7,
                      "Partly rolled back");
-
     assert_int_equal(count_kept(), 1);
 }

@@ -89,6 +89,7 @@ TEST(test_only_one_plain_statement_needs_no_marker)
 TEST(test_which_texts_change_the_session)
 {
     static const char *const lasting[] = {"SET ROLE a",
+                                          "/* /* nested */ */ SET ROLE a",
                                           "set search_path=b",
                                           "/* c */ SET SESSION local.x = 1",
                                           "SET local.x = 1",
