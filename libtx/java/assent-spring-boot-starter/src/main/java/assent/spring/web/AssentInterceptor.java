@@ -13,9 +13,7 @@ import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
 import java.util.WeakHashMap;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
-import org.apache.commons.logging.LogFactory;
 import org.springframework.http.HttpHeaders;
 import org.springframework.http.HttpMethod;
 import org.springframework.http.HttpRequest;
@@ -35,7 +33,7 @@ import org.springframework.web.client.RestClientResponseException;
  * response fails as it would without Assent. Each of these forbids the commit, and all further calls.
  *
  * <p><b>The client's request factory must not follow redirects.</b> It would do so unseen by any interceptor, drop the
- * vote, and send the context to the new address.
+ * vote, and send the context to the new address. The interceptor refuses a call if it can see that the factory does.
  */
 public final class AssentInterceptor implements ClientHttpRequestInterceptor {
     private static final Set<Integer> PROXY_STATUSES = Set.of(502, 503, 504);
@@ -49,7 +47,6 @@ public final class AssentInterceptor implements ClientHttpRequestInterceptor {
     private static final Set<String> ISSUED =
             Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
 
-    private final AtomicBoolean hasWarned = new AtomicBoolean();
     private final Assent assent;
     private final Services services;
     private final boolean isStrict;
@@ -96,15 +93,10 @@ public final class AssentInterceptor implements ClientHttpRequestInterceptor {
             return execution.execute(original, body);
         }
         HttpRequest request = dropCopiedContext(original);
-        Object chosen = request.getAttributes().get(TRANSACTION);
-        AssentTransaction transaction =
-                chosen instanceof AssentTransaction given ? given : assent.findTransaction().orElse(null);
+        AssentTransaction transaction = findTransaction(request.getAttributes());
         boolean needsTransaction = isStrict && !READS.contains(request.getMethod());
-        if (chosen == OUTSIDE || transaction == null && !needsTransaction) {
+        if (request.getAttributes().get(TRANSACTION) == OUTSIDE || transaction == null && !needsTransaction) {
             return execution.execute(request, body);
-        }
-        if (transaction != null) {
-            warnOfRedirects(request);
         }
         URI url = services.resolve(request.getURI());
         HttpRequest resolved = url.equals(request.getURI()) ? request : new ResolvedRequest(request, url);
@@ -116,7 +108,31 @@ public final class AssentInterceptor implements ClientHttpRequestInterceptor {
             throw new IllegalStateException(service.get() + ": this thread has no transaction, so the request would "
                     + "commit by itself; give it the attributes AssentInterceptor.in(transaction) or outside()");
         }
-        return send((ServiceCall) transaction.call(service.get()), resolved, body, execution);
+        ServiceCall call = (ServiceCall) transaction.call(service.get());
+        if (Transports.followsRedirects(request)) {
+            throw call.refuse("this HTTP client follows redirects, and a redirected request would commit by itself; "
+                    + "give the client a request factory that does not follow them");
+        }
+        return send(call, resolved, body, execution);
+    }
+
+    /** Refuses a request of a client that cannot take part, if it may write to a service during a transaction. */
+    void checkOtherClient(String client, HttpMethod method, URI url, Map<String, Object> attributes) {
+        AssentTransaction transaction = findTransaction(attributes);
+        if (transaction == null || attributes.get(TRANSACTION) == OUTSIDE || READS.contains(method)) {
+            return;
+        }
+        Optional<String> service = services.find(services.resolve(url));
+        if (service.isPresent()) {
+            throw ((ServiceCall) transaction.call(service.get())).refuse("a request of " + client + " would commit "
+                    + "by itself; use RestClient, or give it the attributes AssentInterceptor.outside()");
+        }
+    }
+
+    /** Returns the request's transaction, or else the thread's, or null. */
+    private AssentTransaction findTransaction(Map<String, Object> attributes) {
+        return attributes.get(TRANSACTION) instanceof AssentTransaction given ? given
+                : assent.findTransaction().orElse(null);
     }
 
     /** Drops a context that an interceptor has issued. Keeps that of a call opened by hand, or from a gateway. */
@@ -139,15 +155,6 @@ public final class AssentInterceptor implements ClientHttpRequestInterceptor {
         };
     }
 
-    /** Warns once of a client that follows redirects. It is not refused, because it works until a server redirects. */
-    private void warnOfRedirects(HttpRequest request) {
-        if (!hasWarned.get() && Transports.followsRedirects(request) && !hasWarned.getAndSet(true)) {
-            LogFactory.getLog(AssentInterceptor.class).warn("An HTTP client in a transaction follows redirects, which "
-                    + "Assent cannot see. A redirected request commits by itself, and takes a call's context to the "
-                    + "new address. Give the client a request factory that does not follow them");
-        }
-    }
-
     private static ClientHttpResponse send(ServiceCall call, HttpRequest request, byte[] body,
             ClientHttpRequestExecution execution) throws IOException {
         ClientHttpResponse response = null;
@@ -158,7 +165,7 @@ public final class AssentInterceptor implements ClientHttpRequestInterceptor {
             response = execution.execute(new CallRequest(request, call.context()), body);
             status = response.getStatusCode(); // Some clients wait for the response only here.
         } catch (IOException | RuntimeException e) {
-            call.fail(e.toString(), Transports.maybeSent(request, e));
+            call.fail(e.toString(), Transports.maybeSent(e));
             if (response != null) {
                 response.close();
             }

@@ -13,15 +13,18 @@ import org.springframework.web.client.RestClient;
 import org.springframework.web.client.RestTemplate;
 
 /**
- * Registers the customizers that add the interceptor to each {@code RestClient} and {@code RestTemplate}. They are
- * proxies, because Spring Boot 4 has moved their interfaces.
+ * Registers the customizers that add the interceptor to each {@code RestClient} and {@code RestTemplate}, and its check
+ * to each {@code WebClient}. They are proxies, because Spring Boot 4 has moved their interfaces.
  */
 final class CustomizerRegistrar implements ImportBeanDefinitionRegistrar {
     private static final List<String> INTERFACES = List.of(
             "org.springframework.boot.restclient.RestClientCustomizer",
             "org.springframework.boot.restclient.RestTemplateCustomizer",
             "org.springframework.boot.web.client.RestClientCustomizer",
-            "org.springframework.boot.web.client.RestTemplateCustomizer");
+            "org.springframework.boot.web.client.RestTemplateCustomizer",
+            "org.springframework.boot.webclient.WebClientCustomizer",
+            "org.springframework.boot.web.reactive.function.client.WebClientCustomizer");
+    private static final String WEB_CLIENT = "org.springframework.web.reactive.function.client.WebClient";
 
     private final BeanFactory beans;
     private final ClassLoader loader;
@@ -34,7 +37,9 @@ final class CustomizerRegistrar implements ImportBeanDefinitionRegistrar {
     @Override
     public void registerBeanDefinitions(AnnotationMetadata metadata, BeanDefinitionRegistry registry) {
         for (String name : INTERFACES) {
-            if (ClassUtils.isPresent(name, loader)) {
+            // Spring Boot 3 has WebClient's customizer even without WebClient.
+            boolean hasClient = !name.endsWith("WebClientCustomizer") || ClassUtils.isPresent(WEB_CLIENT, loader);
+            if (hasClient && ClassUtils.isPresent(name, loader)) {
                 register(registry, ClassUtils.resolveClassName(name, loader));
             }
         }
@@ -63,8 +68,10 @@ final class CustomizerRegistrar implements ImportBeanDefinitionRegistrar {
     private static void customize(Object client, AssentInterceptor interceptor) {
         if (client instanceof RestClient.Builder builder) {
             builder.requestInterceptors(interceptors -> interceptors.add(0, interceptor));
+        } else if (client instanceof RestTemplate template) {
+            template.getInterceptors().add(0, interceptor);
         } else {
-            ((RestTemplate) client).getInterceptors().add(0, interceptor);
+            WebClientCheck.addTo(client, interceptor);
         }
     }
 }

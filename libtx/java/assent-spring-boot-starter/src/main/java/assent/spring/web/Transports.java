@@ -31,10 +31,10 @@ final class Transports {
     private Transports() {}
 
     /** Returns false only if this error proves that the request has not left. */
-    static boolean maybeSent(HttpRequest request, Exception error) {
+    static boolean maybeSent(Exception error) {
         List<Throwable> causes = Causes.of(error);
         return causes.stream().noneMatch(Transports::failedToConnect)
-                || causes.stream().anyMatch(Transports::followsAResend) || followsRedirects(request);
+                || causes.stream().anyMatch(Transports::followsAResend);
     }
 
     private static boolean failedToConnect(Throwable error) {

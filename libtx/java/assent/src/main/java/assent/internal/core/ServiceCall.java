@@ -3,6 +3,7 @@ package assent.internal.core;
 import assent.AssentException;
 import assent.AssentException.Code;
 import assent.Call;
+import assent.internal.backend.Errors;
 import assent.internal.backend.HookCall;
 
 /** Reports a call's errors to its transaction. */
@@ -35,6 +36,13 @@ public final class ServiceCall implements HookCall {
     /** Notes that a hook sends the request. A rollback before its response then counts it as failed. */
     public void noteSending() {
         participants.callsInFlight().add(this);
+    }
+
+    /** Gives the call up unsent, and returns the error. That forbids the commit, because the call's work is missing. */
+    public AssentException refuse(String why) {
+        AssentException refusal = participants.gate().reject(Errors.of(Code.REFUSED, service + ": " + why));
+        call.fail(why, false);
+        return refusal;
     }
 
     /** Fails the call before the rollback, so that no retry repeats the work of a service that may not have joined. */

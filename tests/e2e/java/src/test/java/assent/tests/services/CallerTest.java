@@ -37,11 +37,8 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Phaser;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
-import org.springframework.boot.test.system.CapturedOutput;
-import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.http.ProblemDetail;
 import org.springframework.http.client.BufferingClientHttpRequestFactory;
 import org.springframework.http.client.JdkClientHttpRequestFactory;
@@ -184,19 +181,20 @@ class CallerTest extends Scene {
     }
 
     @Test
-    @ExtendWith(OutputCaptureExtension.class)
-    void warnsOfAFactoryThatFollowsRedirects(CapturedOutput log) {
-        String warning = "follows redirects";
-        makeKnown(caller, http);
-        assertThat(log).doesNotContain(warning);
+    void refusesAFactoryThatFollowsRedirects() {
+        serve((request, response) -> response.sendRedirect("/stock/reserve"));
         HttpClient following = HttpClient.newBuilder().followRedirects(HttpClient.Redirect.NORMAL).build();
         for (var factory : List.of(new JdkClientHttpRequestFactory(following),
                 new BufferingClientHttpRequestFactory(new SimpleClientHttpRequestFactory()))) {
             http = clientOf(new AssentInterceptor(caller, Map.of("stock", url))).requestFactory(factory).build();
-            makeKnown(caller, http);
-            makeKnown(caller, http);
+            runs.set(0);
+            assertThatThrownBy(() -> caller.retry(2, () -> order(() -> catchThrowable(() -> lookUp("/handler")))))
+                    .isInstanceOf(UnexpectedRollbackException.class).hasStackTraceContaining("follows redirects");
+            assertThat(runs).hasValue(1);
+            assertThat(lookUp("/missing")).isEqualTo(404);
+            makeKnown(caller, clientOf(new AssentInterceptor(caller, Map.of())).requestFactory(factory).build());
         }
-        assertThat(log.getAll().split(warning)).hasSize(3);
+        expectTransfers(0);
     }
 
     @Test

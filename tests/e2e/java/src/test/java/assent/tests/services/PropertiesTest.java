@@ -2,6 +2,8 @@ package assent.tests.services;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIllegalStateException;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.assertj.core.api.Assertions.catchThrowable;
 
 import assent.Assent;
 import assent.spring.web.AssentInterceptor;
@@ -23,6 +25,8 @@ import org.springframework.test.util.ReflectionTestUtils;
 import org.springframework.util.ClassUtils;
 import org.springframework.web.client.RestClient;
 import org.springframework.web.client.RestTemplate;
+import org.springframework.web.reactive.function.client.WebClient;
+import reactor.core.publisher.Mono;
 
 /** The auto-configuration, and the manual. */
 class PropertiesTest extends Scene {
@@ -32,7 +36,8 @@ class PropertiesTest extends Scene {
     private static final AutoConfigurations CONFIGURATIONS = AutoConfigurations.of(
             ImportCandidates.load(AutoConfiguration.class, null).getCandidates().stream()
                     .filter(name -> name.matches(
-                            ".*\\.(Assent(Call|Join)?|(Imperative)?HttpClient|Rest(Client|Template))AutoConfiguration"))
+                            ".*\\.(Assent(Call|Join)?|(Imperative)?HttpClient|Rest(Client|Template)|WebClient)"
+                                    + "AutoConfiguration"))
                     .map(name -> ClassUtils.resolveClassName(name, null))
                     .toArray(Class<?>[]::new));
 
@@ -59,6 +64,26 @@ class PropertiesTest extends Scene {
                     .getStatusCode().value()).isEqualTo(302);
             expectTransfers(3);
         });
+    }
+
+    @Test
+    void aWebClientWritesToNoServiceInATransaction() {
+        runner.withPropertyValues("assent.services.stock=" + url, DONT_FOLLOW).run(context -> {
+            Assent assent = context.getBean(Assent.class);
+            WebClient web = context.getBean(WebClient.Builder.class).baseUrl(url).build();
+            assertThatThrownBy(() -> order(assent, () -> catchThrowable(() -> send(web.post().uri("/reserve")))))
+                    .hasStackTraceContaining("a request of WebClient would commit by itself");
+            expectTransfers(0);
+
+            assertThat(send(web.post().uri("/missing"))).isEqualTo(404);
+            assertThat(order(assent, () -> send(web.get().uri("/missing")))).isEqualTo(404);
+            assertThat(order(assent, () -> send(web.post().uri("/reserve").attributes(AssentInterceptor.outside()))))
+                    .isEqualTo(200);
+        });
+    }
+
+    private static int send(WebClient.RequestHeadersSpec<?> request) {
+        return request.exchangeToMono(response -> Mono.just(response.statusCode().value())).block();
     }
 
     @Test
