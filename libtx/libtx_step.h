@@ -355,6 +355,10 @@ struct tx_cause {
  * is temporary. Pass sizeof *cause as `size`. */
 TX_API void txn_cause(const txn *t, struct tx_cause *cause, size_t size);
 
+/* Returns the message of one of the transaction's errors. That of TX_EINDOUBT lists the coordinators, and may
+ * be longer than error->msg. It is valid as long as the transaction and `error` are. */
+TX_API const char *txn_message(const txn *t, const struct tx_error *error);
+
 /* Returns 1 if running a transaction again can get past this error of one of the application's own statements,
  * such as a serialization failure. Pass PostgreSQL's SQLSTATE and 0, or NULL and MariaDB's or MySQL's number.
  * Run the transaction again only if its rollback has returned 0. */

@@ -211,6 +211,7 @@ void txn_free(txn *t)
     calls_free(&t->calls);
     join_free(t->join);
     trace_release(&t->trace);
+    free(t->whole_message);
     deferred = t->deferred;
     free(t);
     txn_call_deferred(deferred);

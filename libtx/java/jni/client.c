@@ -27,7 +27,7 @@ static jlong client_create(JAVA_STATIC, jobjectArray texts, jintArray numbers)
     options.tls_key = arena_copy_element(env, &arena, texts, 15, NULL);
     /* end */
     if (!arena.has_failed && tx_client_create(&client, &options, sizeof options, TX_INTERFACE, 0, &e) != TX_OK)
-        throw_failure(env, &e, NULL);
+        throw_error(env, &e);
     arena_release(&arena);
     return to_handle(client);
 }
@@ -61,7 +61,7 @@ static jint client_outcome(JAVA_STATIC, jlong client, jbyteArray id)
     struct tx_error e;
 
     if (!arena.has_failed && tx_client_outcome(to_pointer(client), text, &outcome, &e) != TX_OK)
-        throw_failure(env, &e, NULL);
+        throw_error(env, &e);
     arena_release(&arena);
     return (jint)outcome;
 }
@@ -79,7 +79,7 @@ static jlong lock_acquire(JAVA_STATIC, jlong client, jlong owner, jbyteArray nam
     tx_set_owner((uint64_t)owner);
     if (!arena.has_failed &&
         tx_lock_acquire(to_pointer(client), text, to_lock_mode(is_shared), wait_ms, &lock, &e) != TX_OK)
-        throw_failure(env, &e, NULL);
+        throw_error(env, &e);
     tx_set_owner(0);
     arena_release(&arena);
     return to_handle(lock);
@@ -100,7 +100,7 @@ static void lock_check(JAVA_STATIC, jlong lock)
     struct tx_error e;
 
     if (tx_lock_watch(to_pointer(lock), 0, &e) != TX_OK)
-        throw_failure(env, &e, NULL);
+        throw_error(env, &e);
 }
 
 static void lock_release(JAVA_STATIC, jlong lock)
@@ -108,7 +108,7 @@ static void lock_release(JAVA_STATIC, jlong lock)
     struct tx_error e;
 
     if (tx_lock_release(to_pointer(lock), &e) != TX_OK)
-        throw_failure(env, &e, NULL);
+        throw_error(env, &e);
 }
 
 /* Connections */
@@ -123,7 +123,7 @@ static jlong connection_new(JAVA_STATIC, jboolean is_mysql, jboolean has_script_
 
     if (tx_conn_new(&conn, is_mysql ? TX_MYSQL : TX_POSTGRESQL, abilities, (uint64_t)backend, NULL, &e) !=
         TX_OK)
-        throw_failure(env, &e, NULL);
+        throw_error(env, &e);
     return to_handle(conn);
 }
 

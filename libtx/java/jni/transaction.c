@@ -23,7 +23,7 @@ static void throw_if_failed(JNIEnv *env, jlong handle, int rc, const struct tx_e
     if (rc == TX_OK)
         return;
     txn_cause(to_txn(handle), &cause, sizeof cause);
-    throw_failure(env, e, &cause);
+    throw_failure(env, e->code, txn_message(to_txn(handle), e), &cause);
 }
 
 /* Starting operations */
@@ -37,7 +37,7 @@ static jlong start_new(JNIEnv *env, tx_client *client, bool joins, const char *c
                             : txn_start(client, &t->txn, &e)) == TX_OK)
         return to_handle(t);
     free(t);
-    throw_failure(env, &e, NULL);
+    throw_error(env, &e);
     return 0;
 }
 
@@ -226,7 +226,7 @@ static void set_timeout(JAVA_STATIC, jlong handle, jint timeout_ms)
     if (e.code == TX_OK)
         return;
     snprintf(e.msg, sizeof e.msg, "cannot set a timeout of %d ms: %s", (int)timeout_ms, tx_strerror(e.code));
-    throw_failure(env, &e, NULL);
+    throw_error(env, &e);
 }
 
 static void set_name(JAVA_STATIC, jlong handle, jbyteArray name)
@@ -316,7 +316,7 @@ static jlong call_open(JAVA_STATIC, jlong handle, jbyteArray service)
     struct tx_error e;
 
     if (!arena.has_failed && txn_call(to_txn(handle), name, &call, &e) != TX_OK)
-        throw_failure(env, &e, NULL);
+        throw_error(env, &e);
     arena_release(&arena);
     return to_handle(call);
 }
@@ -335,7 +335,7 @@ static void call_accept(JAVA_STATIC, jlong call, jbyteArray vote)
 
     if (!arena.has_failed && txn_accept(to_pointer(call), text, &e) != TX_OK) {
         tx_call_cause(to_pointer(call), &cause, sizeof cause);
-        throw_failure(env, &e, &cause);
+        throw_failure(env, e.code, e.msg, &cause);
     }
     arena_release(&arena);
 }

@@ -121,7 +121,7 @@ static jlong recovery_open(JAVA_STATIC, jlong client, jbyteArray resource)
     struct tx_error e;
 
     if (!arena.has_failed && xa_recovery_open(&r, to_pointer(client), name, &e) != TX_OK)
-        throw_failure(env, &e, NULL);
+        throw_error(env, &e);
     arena_release(&arena);
     return to_handle(r);
 }
@@ -137,7 +137,7 @@ static jboolean recovery_turn(JAVA_STATIC, jlong recovery, jobject object)
     rc = xa_recovery_turn(to_pointer(recovery),
                           &(struct xa_server){&s, server_list, server_call, server_resume}, &e);
     if (rc != TX_OK && rc != TX_EUNREACHABLE)
-        throw_failure(env, &e, NULL);
+        throw_error(env, &e);
     return rc == TX_OK;
 }
 
@@ -152,7 +152,7 @@ static jlong conn_new_broker(JAVA_STATIC)
     struct tx_error e;
 
     if (xa_conn_new(&conn, &e) != TX_OK)
-        throw_failure(env, &e, NULL);
+        throw_error(env, &e);
     return to_handle(conn);
 }
 

@@ -66,12 +66,13 @@ char *call_copy_text(const struct call *c, int index)
 
 /* Calls into JavaScript. They fail, without harm, while a worker thread is being terminated. */
 
-napi_value addon_make_error_with_cause(struct addon *a, const struct tx_error *e, const struct tx_cause *cause)
+napi_value addon_make_error_with_cause(struct addon *a, int code, const char *message,
+                                       const struct tx_cause *cause)
 {
     napi_value arguments[6], function = NULL, error = NULL;
 
-    arguments[0] = addon_make_number(a->env, e->code);
-    arguments[1] = addon_make_text(a->env, e->msg);
+    arguments[0] = addon_make_number(a->env, code);
+    arguments[1] = addon_make_text(a->env, message);
     arguments[2] = addon_make_text(a->env, cause->resource);
     arguments[3] = addon_make_text(a->env, cause->sqlstate);
     arguments[4] = addon_make_number(a->env, cause->number);
@@ -87,7 +88,7 @@ napi_value addon_make_error(struct addon *a, const struct tx_error *e, const txn
 
     if (t != NULL)
         txn_cause(t, &cause, sizeof cause);
-    return addon_make_error_with_cause(a, e, &cause);
+    return addon_make_error_with_cause(a, e->code, t != NULL ? txn_message(t, e) : e->msg, &cause);
 }
 
 napi_value addon_throw(struct addon *a, const struct tx_error *e, const txn *t)

@@ -64,7 +64,8 @@ napi_value addon_add_object(struct addon *a, enum object_kind kind, struct objec
 
 /* Returns an AssentError. `t` is the transaction whose latest error this is, or NULL. */
 napi_value addon_make_error(struct addon *a, const struct tx_error *e, const txn *t);
-napi_value addon_make_error_with_cause(struct addon *a, const struct tx_error *e, const struct tx_cause *cause);
+napi_value addon_make_error_with_cause(struct addon *a, int code, const char *message,
+                                       const struct tx_cause *cause);
 
 /* Both throw an error in JavaScript, and return NULL. */
 napi_value addon_throw(struct addon *a, const struct tx_error *e, const txn *t);

@@ -409,7 +409,7 @@ static napi_value transaction_accept(const struct call *c)
         return addon_throw_no_memory(c->addon);
     if (txn_accept(call_service_call(c), vote, &e) != TX_OK) {
         tx_call_cause(call_service_call(c), &cause, sizeof cause);
-        napi_throw(c->env, addon_make_error_with_cause(c->addon, &e, &cause));
+        napi_throw(c->env, addon_make_error_with_cause(c->addon, e.code, e.msg, &cause));
     }
     free(vote);
     return NULL;

@@ -1,9 +1,13 @@
 /* commit_decide: asks the coordinator for the decision, and handles a missing reply. */
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "libtx/shared/util/crash_point.h"
 #include "libtx/txn/commit/commit_internal.h"
 #include "libtx/txn/commit/commit_order.h"
+
+enum { DOUBT_TEXT_SIZE = 8192 }; /* enough for the address and the reason of each coordinator */
 
 enum {
     /* The end of the commit timeout that is reserved for asking only for the decision, in case the remote
@@ -50,6 +54,23 @@ static void commit_session_gone(struct commit *c, const struct tx_error *e)
     commit_advance(c, EVENT_SESSION_UNKNOWN);
 }
 
+/* Reports that the outcome is in doubt, and keeps the whole text for txn_message(). */
+static void commit_report_doubt(struct commit *c, const struct tx_error *e)
+{
+    struct txn *t = c->txn;
+    char text[DOUBT_TEXT_SIZE];
+    size_t n = (size_t)snprintf(text, sizeof text,
+                                "the outcome of %s is not known yet, look it up by this id: ", t->text);
+
+    if (strcmp(e->msg, c->rpc.error.msg) == 0)
+        rpc_write_whole_error(&c->rpc, t->client->rpcs, text + n, sizeof text - n);
+    else
+        strcpy(text + n, e->msg);
+    c->code = err_set(&c->error, TX_EINDOUBT, "%s", text);
+    free(t->whole_message);
+    t->whole_message = strdup(text);
+}
+
 /* No decision arrived. If no coordinator can have taken the request, nobody can have decided to commit, so the
  * transaction is rolled back. If a request that also waited for the branches timed out, asks for the decision
  * alone. Otherwise the outcome is in doubt, and the client keeps asking in the background: perhaps no
@@ -66,9 +87,7 @@ static void commit_undecided(struct commit *c, int rc, const struct tx_error *e)
                commit_send_request(c, VERDICT_COMMIT, WAIT_DECIDED, false, c->deadline_ms, NULL) != TX_OK) {
         if (c->proposed == VERDICT_COMMIT)
             commit_keep_resending(c, VERDICT_COMMIT);
-        c->code =
-            err_set(&c->error, TX_EINDOUBT, "the outcome of %s is not known yet, look it up by this id: %s",
-                    c->txn->text, e->msg);
+        commit_report_doubt(c, e);
         commit_advance(c, rc == TX_ETIMEOUT && commit_remote(c) > 0 ? EVENT_REMOTE_TIMEOUT : EVENT_NO_REPLY);
     }
 }

@@ -367,6 +367,14 @@ void txn_cause(const txn *t, struct tx_cause *cause, size_t size)
     memcpy(cause, &known, MIN(size, sizeof known));
 }
 
+const char *txn_message(const txn *t, const struct tx_error *error)
+{
+    bool continues = error->code == TX_EINDOUBT && t->whole_message != NULL &&
+                     strncmp(t->whole_message, error->msg, strlen(error->msg)) == 0;
+
+    return continues ? t->whole_message : error->msg;
+}
+
 int txn_end_call(struct txn *t, int rc, const struct tx_error *e, struct tx_error *out)
 {
     if (rc == TX_OK)

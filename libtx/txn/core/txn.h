@@ -80,6 +80,7 @@ struct txn {
      * call txn_check(). */
     struct tx_cause cause;
     atomic_int bare_code;
+    char *whole_message; /* see txn_message(); may be NULL */
     struct trace trace;
     size_t n_branches;
     struct txn_branch *branches[BRANCH_LIMIT]; /* the transaction owns its branches */

@@ -122,6 +122,16 @@ def test_an_unknown_outcome():
     assert cause(caught.value) == (None, None, None, False)
 
 
+def test_an_unknown_outcome_names_every_coordinator():
+    live = os.environ["ASSENT_COORDINATORS"]
+    addresses = [live, *(live.replace("127.0.0.1", f"127.0.0.{host}") for host in range(2, 6))]
+    with assent.Client(coordinators=",".join(addresses), commit_timeout_ms=200) as own:
+        with contextlib.ExitStack() as outage, pytest.raises(assent.InDoubt) as caught, own.transaction() as t:
+            t.export("stock")
+            outage.enter_context(stopped("COORDINATOR"))
+    assert all(f"{address} (" in caught.value.text for address in addresses)
+
+
 def test_no_coordinator():
     with stopped("COORDINATOR"), pytest.raises((assent.Unreachable, assent.Timeout)) as caught:
         with assent.Client(connect_timeout_ms=50).transaction() as t:

@@ -84,9 +84,9 @@ var goNames = strings.NewReplacer("the transaction timeout", "Options.Transactio
 
 // reword replaces libtx's names of options and calls with Go's. It leaves a database's message alone, which may quote
 // the program's data.
-func reword(e *C.struct_tx_error) string {
-	text := C.GoString(&e.msg[0])
-	if e.code == fault.Statement {
+func reword(code C.int, message *C.char) string {
+	text := C.GoString(message)
+	if code == fault.Statement {
 		return text
 	}
 	return goNames.Replace(text)
@@ -94,7 +94,7 @@ func reword(e *C.struct_tx_error) string {
 
 // explainAlone describes an error outside of a transaction, for which there is no txn_cause().
 func explainAlone(e *C.struct_tx_error) fault.Fields {
-	found := fault.Fields{Code: int(e.code), Message: reword(e)}
+	found := fault.Fields{Code: int(e.code), Message: reword(e.code, &e.msg[0])}
 	switch e.code {
 	case C.TX_EDEADLOCK, C.TX_EBUSY, C.TX_ETIMEOUT, C.TX_EUNREACHABLE, C.TX_ELOCKED, C.TX_ENOTLEADER, C.TX_ESESSION:
 		found.Retryable = true

@@ -69,7 +69,7 @@ func (t *txn) open(ctx context.Context, name string,
 		return nil, err
 	}
 	if t.request.result.msg[0] != 0 {
-		log.Printf("assent: %s", reword(&t.request.result))
+		log.Printf("assent: %s", reword(t.request.result.code, &t.request.result.msg[0]))
 	}
 	if name != "" {
 		var a arena
@@ -87,8 +87,9 @@ func (t *txn) explain(e *C.struct_tx_error) fault.Fields {
 }
 
 func (t *txn) explainCause(e *C.struct_tx_error, cause *C.struct_tx_cause) fault.Fields {
-	err := fault.Fields{Code: int(e.code), Message: reword(e), Resource: C.GoString(&cause.resource[0]),
-		SQLState: C.GoString(&cause.sqlstate[0]), Number: int(cause.number), Retryable: cause.is_temporary != 0}
+	err := fault.Fields{Code: int(e.code), Message: reword(e.code, C.txn_message(t.handle, e)),
+		Resource: C.GoString(&cause.resource[0]), SQLState: C.GoString(&cause.sqlstate[0]),
+		Number: int(cause.number), Retryable: cause.is_temporary != 0}
 	// Leave the id out of ErrLocked: the transaction may go on, and reading its id changes how it commits.
 	if err.Code != fault.Locked {
 		err.TransactionID = C.GoString(C.txn_id(t.handle))

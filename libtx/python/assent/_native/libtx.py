@@ -162,6 +162,7 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "txn_vote_text": (c_char_p, c_void_p),
     "txn_commit_last": (c_int, c_void_p, c_char_p, _ERROR),
     "txn_check": (c_int, c_void_p, _ERROR),
+    "txn_message": (c_char_p, c_void_p, POINTER(TxError)),
     "txn_cause": (None, c_void_p, POINTER(TxCause), c_size_t),
     "txn_trace": (c_int, c_void_p, POINTER(TxTrace), c_size_t),
     "txn_free": (None, c_void_p),

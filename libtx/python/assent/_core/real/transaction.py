@@ -14,7 +14,7 @@ from ..._native.rows import Rows, read_rows
 from ..._native.runtime import Runtime
 from ..._rules.causes import Cause, read_cause
 from ..._rules.savepoints import Wrote
-from ...errors import Error, InDoubt, RolledBack, UsageError
+from ...errors import Error, InDoubt, RolledBack, UsageError, from_code
 from ..calls import Call
 from ..holder import Holder
 from ..transaction import Core
@@ -213,7 +213,9 @@ class LibtxCore(Core):
         # Give a UsageError no id: the transaction may go on, and reading its id changes how it commits.
         if error.code == UsageError.code:
             return error.to_exception()
-        exception = _read_cause(self._libtx.txn_cause, self._pointer).mark(error.to_exception(self._read_id()))
+        text = self._libtx.txn_message(self._pointer, error).decode(errors="replace")
+        exception = _read_cause(self._libtx.txn_cause, self._pointer).mark(
+            from_code(error.code, text, self._read_id()))
         self._latest_error = exception.text, read_cause(exception)
         for link in self._steps.links:
             if link.resource == exception.resource:

@@ -13,8 +13,10 @@ import assent.Outcome;
 import assent.tests.Stage;
 import jakarta.transaction.SystemException;
 import java.time.Duration;
+import java.util.List;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Phaser;
+import java.util.stream.IntStream;
 import org.assertj.core.api.ThrowableAssert.ThrowingCallable;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -92,6 +94,26 @@ class InterruptTest {
                 long moved = B.settledBalance(1) - OPENING_BALANCE;
                 assertThat(A.settledBalance(1)).isEqualTo(OPENING_BALANCE - moved);
                 assertThat(banks.assent().outcome(id) == Outcome.COMMITTED).isEqualTo(moved == 1);
+            }
+        }
+
+        @Test
+        void anUnknownOutcomeNamesEveryCoordinator() throws Exception {
+            String live = System.getenv("ASSENT_COORDINATORS");
+            List<String> addresses = IntStream.rangeClosed(1, 5)
+                    .mapToObj(host -> live.replace("127.0.0.1", "127.0.0." + host)).toList();
+            try (Banks hasty = new Banks(Banks.patient().coordinators(String.join(",", addresses))
+                    .commitTimeout(Duration.ofSeconds(1)))) {
+                Phaser paused = new Phaser(2);
+                Background<Throwable> commit = commitInterrupted(hasty, paused);
+                paused.arriveAndAwaitAdvance();
+                try (Stage.Pause pause = Stage.pauseCoordinator()) {
+                    paused.arriveAndAwaitAdvance();
+                    assertThat(commit.get().getCause()).hasMessageContainingAll(
+                            addresses.stream().map(address -> address + " (").toArray(String[]::new));
+                    pause.resume();
+                }
+                assertThat(A.settledBalance(1) + B.settledBalance(1)).isEqualTo(2 * OPENING_BALANCE);
             }
         }
 
