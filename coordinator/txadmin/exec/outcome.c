@@ -95,11 +95,10 @@ static void describe_error(const struct plan_resource *r, const struct tx_error 
 
 static const char *choose_remedy(const struct exec_plan *p, const struct exec_outcome *o)
 {
-    if (o->error.code == TX_EHEURISTIC)
-        return "Check the data before you run it again";
-    if (o->result == TX_RESULT_UNKNOWN)
-        return "Look it up with txadmin show before you run it again";
-    return remedy_find(p, o->step, &o->cause, &o->error);
+    if (o->result != TX_RESULT_UNKNOWN)
+        return remedy_find(p, o->step, &o->cause, &o->error);
+    return o->error.code == TX_EHEURISTIC ? "Check the data before you run it again"
+                                          : "Look it up with txadmin show before you run it again";
 }
 
 static void print_error(const struct exec_plan *p, const struct exec_outcome *o)
@@ -171,16 +170,10 @@ static bool outputs_are_one(void)
            out.st_ino == err.st_ino;
 }
 
-static const char *choose_title(const struct exec_plan *p, const struct exec_outcome *o)
-{
-    if (p->is_dry_run && o->error.code == TX_OK)
-        return "Dry run passed, and rolled back";
-    return p->is_dry_run && o->error.code == TX_EHEURISTIC ? "Partly rolled back" : outcomes[o->result].title;
-}
-
 enum exit_status outcome_report(struct exec_plan *p, const struct exec_outcome *o)
 {
-    const char *title = choose_title(p, o);
+    const char *title =
+        p->is_dry_run && o->error.code == TX_OK ? "Dry run passed, and rolled back" : outcomes[o->result].title;
 
     /* Use standard error first, because a reader may stall, or drop the end of the output. */
     if (*o->id != '\0' && !outputs_are_one())

@@ -195,6 +195,6 @@ TEST(test_a_dry_run_reports_the_write)
     world_identity(kit.world, "client", key);
     kit_assert_admin(&kit,
                      WORLD_ARGS("exec", "--identity", key, "--dry-run", "--on", "bank_b", "-c", KEPT_WRITE), 7,
-                     "Partly rolled back");
+                     "could not undo a write");
     assert_int_equal(count_kept(), 1);
 }
