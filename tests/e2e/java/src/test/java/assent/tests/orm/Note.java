@@ -25,6 +25,7 @@ class Note {
     @Id long id;
     long amount;
     @ElementCollection
+    @Cache(usage = CacheConcurrencyStrategy.READ_WRITE)
     @CollectionTable(name = "orm_tags", foreignKey = @ForeignKey(ConstraintMode.NO_CONSTRAINT))
     List<String> tags = new ArrayList<>();
     @Transient Runnable afterUpdate = () -> {};

@@ -1,6 +1,8 @@
 package assent.tests.orm;
 
 import assent.Assent;
+import assent.Call;
+import assent.Vote;
 import assent.hibernate.AssentJtaPlatform;
 import assent.spring.AssentTransactionManager;
 import assent.tests.Bank;
@@ -10,6 +12,8 @@ import jakarta.persistence.EntityManagerFactory;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 import javax.sql.DataSource;
 import org.hibernate.Session;
@@ -49,11 +53,13 @@ final class Twin implements AutoCloseable {
     final PlatformTransactionManager manager;
     boolean followsCommits; // whether Hibernate's post-commit listeners wait for the items
     private final Bank bank;
+    private final Assent assent;
     private final HikariDataSource pool;
 
     /** {@code assent} is null for Spring's own manager. */
-    Twin(Bank bank, Assent assent) {
+    Twin(Bank bank, Assent assent, boolean cachesNotes) {
         this.bank = bank;
+        this.assent = assent;
         pool = bank.pool();
         source = assent == null ? pool : assent.dataSource(bank.resource(), pool);
         jdbc = new JdbcTemplate(source);
@@ -61,6 +67,7 @@ final class Twin implements AutoCloseable {
         unit.getJpaPropertyMap().putAll(Map.of(
                 "hibernate.jdbc.batch_size", 2,
                 "hibernate.order_inserts", true,
+                "hibernate.cache.use_second_level_cache", cachesNotes,
                 "hibernate.cache.use_query_cache", true,
                 "hibernate.cache.region.factory_class", new MemoryCache()));
         if (assent != null) {
@@ -151,6 +158,17 @@ final class Twin implements AutoCloseable {
         } catch (RuntimeException e) {
             seen.add(e.getClass().getSimpleName());
         }
+    }
+
+    /** Runs a handler on another thread, as a service that joins this thread's transaction. */
+    Vote call(Runnable handler) {
+        Call call = assent.transaction().call("notes");
+        Vote vote = CompletableFuture.supplyAsync(() -> assent.join(call.context(), Set.of(), () -> {
+            handler.run();
+            return null;
+        })).join();
+        call.accept(vote.text().orElseThrow());
+        return vote;
     }
 
     /** Keeps an entity manager open, as Spring Boot does for a web request. */

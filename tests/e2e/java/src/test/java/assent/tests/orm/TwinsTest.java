@@ -8,8 +8,6 @@ import static org.springframework.transaction.event.TransactionPhase.AFTER_ROLLB
 import static org.springframework.transaction.event.TransactionPhase.BEFORE_COMMIT;
 
 import assent.Assent;
-import assent.Call;
-import assent.Vote;
 import assent.tests.Bank;
 import assent.tests.Driver;
 import assent.tests.Stage;
@@ -22,8 +20,6 @@ import java.sql.Connection;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
-import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 import java.util.stream.Stream;
 import org.hibernate.FlushMode;
@@ -55,13 +51,14 @@ class TwinsTest {
     private final Assent assent = Assent.open();
     private final Bank mariadb = Driver.MARIADB.bank();
     private final Map<Bank, List<Twin>> twins = Map.of(
-            Stage.A, List.of(new Twin(Stage.A, assent), new Twin(Stage.A, null)),
-            mariadb, List.of(new Twin(mariadb, assent), new Twin(mariadb, null)));
-    private final Twin ours = twins.get(Stage.A).get(0);
+            Stage.A, List.of(new Twin(Stage.A, assent, true), new Twin(Stage.A, null, true)),
+            mariadb, List.of(new Twin(mariadb, assent, true), new Twin(mariadb, null, true)));
+    private final Twin ours = new Twin(Stage.A, assent, false);
 
     @AfterAll
     void close() {
         twins.values().forEach(pair -> pair.forEach(Twin::close));
+        ours.close();
         assent.close();
     }
 
@@ -310,7 +307,7 @@ class TwinsTest {
             assent.userTransaction().commit();
             assertThat(ours.stored()).isOne();
 
-            ours.run(() -> assertThat(call(() -> changeInView(read)).failure()).isEmpty());
+            ours.run(() -> assertThat(ours.call(() -> changeInView(read)).failure()).isEmpty());
             assertThat(ours.stored()).isOne();
             assertThat(pool.getHikariPoolMXBean().getActiveConnections()).isZero();
         }
@@ -349,7 +346,7 @@ class TwinsTest {
             ours.run(write);
         }));
         ours.reset().followsCommits = true;
-        ours.run(() -> assertThat(call(() -> ours.run(() -> ours.note().amount++)).failure()).isEmpty());
+        ours.run(() -> assertThat(ours.call(() -> ours.run(() -> ours.note().amount++)).failure()).isEmpty());
         assertThat(ours.stored()).isOne();
     }
 
@@ -358,18 +355,8 @@ class TwinsTest {
     }
 
     private void assertServiceRefuses(String reason, Runnable handler) {
-        assertThatThrownBy(() -> ours.run(() -> call(handler)))
+        assertThatThrownBy(() -> ours.run(() -> ours.call(handler)))
                 .hasMessageContaining(reason).hasMessageContaining("never learns the outcome");
         assertThat(ours.stored()).isZero();
-    }
-
-    private Vote call(Runnable handler) {
-        Call call = assent.transaction().call("notes");
-        Vote vote = CompletableFuture.supplyAsync(() -> assent.join(call.context(), Set.of(), () -> {
-            handler.run();
-            return null;
-        })).join();
-        call.accept(vote.text().orElseThrow());
-        return vote;
     }
 }

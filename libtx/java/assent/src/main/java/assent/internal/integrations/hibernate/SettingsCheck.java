@@ -101,6 +101,9 @@ public final class SettingsCheck implements Integrator {
             throw refuse("a session that is closed before the commit, as Spring's are, would drop its changes. Remove "
                     + DISCARD);
         }
+        if (!ServiceCaches.isInstalled(services)) {
+            throw refuse("Assent cannot watch its second-level cache. Keep META-INF/services of Assent's jar");
+        }
         SessionHook.install(factory);
         Manager manager = (Manager) services.requireService(JtaPlatform.class).retrieveTransactionManager();
         FlushAtClose.install(services, manager, factory.getSessionFactoryOptions().isJpaBootstrap());
