@@ -271,6 +271,9 @@ public final class AssentTransactionManager extends JtaTransactionManager
         TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
             @Override
             public void beforeCommit(boolean isReadOnly) {
+                if (HAS_JPA && !status.isNewTransaction() && !isReadOnly && !status.isRollbackOnly()) {
+                    EntityManagers.flushAtEnd(scope.inView);
+                }
                 if (scope.isLastFlush) {
                     dataSources.checkAfterLastFlush(warnings);
                 } else {

@@ -47,8 +47,7 @@ final class EntityManagers {
      * wait for its next use, so a change to an entity that the request has loaded earlier would be lost.
      */
     static void enterScope(TransactionStatus scope) {
-        Map<EntityManagerFactory, EntityManagerHolder> inView = findBound(EntityManagers::takesPart);
-        inView.forEach((factory, holder) -> {
+        findBound(EntityManagers::takesPart).forEach((factory, holder) -> {
             if (!scope.isNewTransaction()) {
                 joinForeign(factory, holder);
             } else if (holder.isSynchronizedWithTransaction() || holder.getEntityManager().isJoinedToTransaction()) {
@@ -57,9 +56,6 @@ final class EntityManagers {
                 EntityManagerFactoryUtils.getTransactionalEntityManager(factory); // joins it
             }
         });
-        if (!scope.isNewTransaction() && !scope.isReadOnly()) {
-            flushAtEnd(scope, inView.keySet());
-        }
     }
 
     /** Returns Spring's usual exception if a flush has caused the rollback, such as that for an optimistic lock. */
@@ -118,20 +114,15 @@ final class EntityManagers {
     }
 
     /**
-     * Flushes at the scope's end, in a transaction that Spring has not begun. There each scope gets its own entity
+     * Flushes after a scope's hooks, in a transaction that Spring has not begun. There each scope gets its own entity
      * manager, and the next one would otherwise overwrite this one's changes.
      */
-    private static void flushAtEnd(TransactionStatus scope, Set<EntityManagerFactory> inView) {
-        TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-            @Override
-            public void beforeCommit(boolean readOnly) {
-                findBound(EntityManagers::takesPart).forEach((factory, holder) -> {
-                    if (!inView.contains(factory) && !scope.isRollbackOnly()) {
-                        flushAndDetach(holder.getEntityManager());
-                    }
-                });
+    static void flushAtEnd(Set<?> inView) {
+        for (EntityManagerHolder holder : findBound(EntityManagers::takesPart).values()) {
+            if (!inView.contains(holder)) {
+                flushAndDetach(holder.getEntityManager());
             }
-        });
+        }
     }
 
     private static void flushAndDetach(EntityManager entities) {
