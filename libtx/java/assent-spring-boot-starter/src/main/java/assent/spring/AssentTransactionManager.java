@@ -147,6 +147,14 @@ public final class AssentTransactionManager extends JtaTransactionManager
         }
     }
 
+    @Override
+    protected Object doSuspend(Object object) {
+        if (HAS_JPA) {
+            RequestFlush.noteSuspension(assent);
+        }
+        return super.doSuspend(object);
+    }
+
     private void undoBegin(Scope scope) {
         try {
             if (scope.begun != null) {
@@ -209,6 +217,9 @@ public final class AssentTransactionManager extends JtaTransactionManager
     protected void prepareSynchronization(DefaultTransactionStatus status, TransactionDefinition definition) {
         if (status.hasTransaction() && !status.isNewTransaction()) {
             takePart(definition);
+            if (HAS_JPA) {
+                RequestFlush.enter(assent, status, definition);
+            }
         }
         super.prepareSynchronization(status, definition);
         if (HAS_JPA && status.hasTransaction() && status.isNewSynchronization()) {
@@ -263,6 +274,9 @@ public final class AssentTransactionManager extends JtaTransactionManager
     /** Adds the last synchronizations, which see what the others have done. */
     @Override
     protected void prepareForCommit(DefaultTransactionStatus status) {
+        if (HAS_JPA && status.hasTransaction() && !status.isNewTransaction()) {
+            RequestFlush.leave(assent, status);
+        }
         if (!status.hasTransaction() || !status.isNewSynchronization()) {
             return;
         }

@@ -94,8 +94,18 @@ final class DeferredHooks implements TransactionSynchronization {
         if (isListener(hook)) {
             return phaseOf(hook) != TransactionPhase.BEFORE_COMMIT;
         }
-        return CLEANUP_PREFIXES.stream().noneMatch(hook.getClass().getName()::startsWith)
-                && (overrides(hook, "afterCommit") || overrides(hook, "afterCompletion", int.class));
+        return !isCleanup(hook) && (overrides(hook, "afterCommit") || overrides(hook, "afterCompletion", int.class));
+    }
+
+    /** Returns whether the thread's scope has a hook in which the program may change entities before the commit. */
+    static boolean hasProgramsHook() {
+        return TransactionSynchronizationManager.getSynchronizations().stream()
+                .filter(hook -> !isCleanup(hook) && !(hook instanceof SharedConnection))
+                .anyMatch(hook -> overrides(hook, "beforeCommit", boolean.class));
+    }
+
+    private static boolean isCleanup(TransactionSynchronization hook) {
+        return CLEANUP_PREFIXES.stream().anyMatch(hook.getClass().getName()::startsWith);
     }
 
     private static boolean isListener(TransactionSynchronization hook) {

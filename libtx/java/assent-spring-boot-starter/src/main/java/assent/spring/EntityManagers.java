@@ -126,11 +126,19 @@ final class EntityManagers {
     }
 
     private static void flushAndDetach(EntityManager entities) {
+        if (flush(entities)) {
+            entities.clear();
+        }
+    }
+
+    /** Returns false if the entity manager has not joined the transaction. Throws Spring's usual exceptions. */
+    static boolean flush(EntityManager entities) {
         try {
-            if (entities.isJoinedToTransaction()) {
+            boolean isJoined = entities.isJoinedToTransaction();
+            if (isJoined) {
                 entities.flush();
-                entities.clear();
             }
+            return isJoined;
         } catch (PersistenceException e) {
             throw DataAccessUtils.translateIfNecessary(e, TRANSLATOR);
         }

@@ -36,9 +36,9 @@ final class PersistenceUnits implements BeanPostProcessor, SmartInitializingSing
             DataSource source = unit.getDataSource();
             if (source != null && enlists(source)) {
                 unit.setJtaDataSource(source);
-                unit.getJpaPropertyMap()
-                        .put(AvailableSettings.JTA_PLATFORM, new AssentJtaPlatform(beans.getBean(Assent.class)));
-                unit.getJpaPropertyMap().put(Container.SETTING, new SpringContainer());
+                Assent assent = beans.getBean(Assent.class);
+                unit.getJpaPropertyMap().put(AvailableSettings.JTA_PLATFORM, new AssentJtaPlatform(assent));
+                unit.getJpaPropertyMap().put(Container.SETTING, new SpringContainer(assent));
             }
         }
         return bean;

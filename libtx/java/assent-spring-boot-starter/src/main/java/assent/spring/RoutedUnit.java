@@ -6,7 +6,6 @@ import assent.internal.integrations.hibernate.SessionHook;
 import assent.internal.integrations.hibernate.Sourcing;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
-import jakarta.persistence.PersistenceException;
 import jakarta.transaction.Status;
 import java.sql.Connection;
 import java.util.ArrayList;
@@ -22,11 +21,9 @@ import org.hibernate.SessionFactory;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.engine.spi.SharedSessionContractImplementor;
 import org.springframework.beans.factory.ListableBeanFactory;
-import org.springframework.dao.support.DataAccessUtils;
 import org.springframework.orm.jpa.EntityManagerFactoryInfo;
 import org.springframework.orm.jpa.EntityManagerFactoryUtils;
 import org.springframework.orm.jpa.EntityManagerHolder;
-import org.springframework.orm.jpa.vendor.HibernateJpaDialect;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** A persistence unit with a router or tenants. {@code JpaTransactionManager} would lend its connection to JDBC. */
@@ -152,12 +149,7 @@ record RoutedUnit(EntityManagerFactory factory, Sourcing sourcing) {
 
         /** Flushes while the router's choice is in force, because a service's transaction outlasts the scope. */
         void flush() {
-            try {
-                findBound().filter(entities -> sourcing.isRouted() && entities.isJoinedToTransaction())
-                        .ifPresent(EntityManager::flush);
-            } catch (PersistenceException e) {
-                throw DataAccessUtils.translateIfNecessary(e, new HibernateJpaDialect());
-            }
+            findBound().filter(_ -> sourcing.isRouted()).ifPresent(EntityManagers::flush);
         }
 
         void keepSession() {

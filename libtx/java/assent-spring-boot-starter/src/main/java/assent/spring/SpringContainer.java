@@ -1,12 +1,21 @@
 package assent.spring;
 
+import assent.Assent;
 import assent.internal.integrations.hibernate.Container;
+import org.hibernate.FlushMode;
+import org.hibernate.event.spi.EventSource;
 import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.EntityManagerProxy;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** Shows Hibernate's sessions what Spring has bound to the thread. */
 final class SpringContainer implements Container {
+    private final Assent assent;
+
+    SpringContainer(Assent assent) {
+        this.assent = assent;
+    }
+
     @Override
     public boolean isInTransaction() {
         return TransactionSynchronizationManager.isActualTransactionActive();
@@ -18,5 +27,13 @@ final class SpringContainer implements Container {
                 .anyMatch(entities -> session == (entities instanceof EntityManagerProxy proxy
                         ? proxy.getTargetEntityManager()
                         : entities));
+    }
+
+    @Override
+    public void noteUse(Object session) {
+        if (session instanceof EventSource stateful && stateful.getHibernateFlushMode() != FlushMode.MANUAL) {
+            RequestFlush.find(assent).filter(request -> !request.isInWriter() && shares(session))
+                    .ifPresent(request -> request.holdBack(stateful));
+        }
     }
 }

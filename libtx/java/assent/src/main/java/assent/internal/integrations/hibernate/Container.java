@@ -10,4 +10,7 @@ public interface Container {
 
     /** Returns whether the session is the one that the framework shares among all code on this thread. */
     boolean shares(Object session);
+
+    /** Precedes each operation of a session. */
+    void noteUse(Object session);
 }

@@ -85,6 +85,7 @@ final class SessionCoordinator extends JtaTransactionCoordinatorImpl {
     public void pulse() {
         if (outside != null) {
             watchBegin();
+            unit.container().noteUse(session);
         }
         if (isApart()) {
             holdConnection();
