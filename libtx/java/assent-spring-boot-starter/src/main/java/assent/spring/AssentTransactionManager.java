@@ -295,7 +295,7 @@ public final class AssentTransactionManager extends JtaTransactionManager
                 }
                 scope.connections.forEach(SharedConnection::keepSession);
                 if (HAS_JPA) {
-                    OutsideUnits.checkBeforeCommit(scope.inView, isReadOnly, warnings);
+                    OutsideUnits.checkBeforeCommit(scope.inView, isReadOnly);
                     scope.entityManagers = status.isNewTransaction() ? LateClose.takeOver(scope.inView) : List.of();
                 }
                 scope.hasUnfinishedHooks = false;

@@ -1,9 +1,11 @@
 package assent.spring;
 
 import java.util.Arrays;
+import java.util.Collection;
 import java.util.Iterator;
 import java.util.Map;
 import java.util.Objects;
+import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 import org.hibernate.HibernateException;
 import org.hibernate.collection.spi.PersistentCollection;
@@ -19,8 +21,12 @@ import org.hibernate.type.Type;
 
 /** Finds the changes that a session has not flushed. Hibernate's {@code isDirty()} would run callbacks. */
 final class Changes {
-    /** A changed entity or collection. */
-    record Change(String name) {}
+    /**
+     * A change to an entity or collection.
+     *
+     * @param isSaved asks the database whether the old value is gone, as after a save in another session
+     */
+    record Change(String name, BooleanSupplier isSaved) {}
 
     private Changes() {}
 
@@ -44,12 +50,22 @@ final class Changes {
         try {
             dirty = persister.findDirty(values, loaded, entity, session);
         } catch (HibernateException e) {
-            return Stream.of(new Change(entry.getEntityName())); // It refers to an entity that is not saved yet.
+            return Stream.of(new Change(entry.getEntityName(), () -> false)); // It refers to an unsaved entity.
         }
         Type[] types = persister.getPropertyTypes();
         return dirty == null ? Stream.empty() : Arrays.stream(dirty)
                 .filter(i -> !isStoredAlike(types[i], values[i], loaded[i], session))
-                .mapToObj(_ -> new Change(entry.getEntityName()));
+                .mapToObj(i -> new Change(entry.getEntityName(), () -> isReplaced(entity, entry, i, session)));
+    }
+
+    private static boolean isReplaced(Object entity, EntityEntry entry, int property, EventSource session) {
+        EntityPersister persister = entry.getPersister();
+        Object[] row = session.getPersistenceContextInternal().getDatabaseSnapshot(entry.getId(), persister);
+        if (row == null) {
+            return true;
+        }
+        int[] replaced = persister.findModified(row, entry.getLoadedState(), entity, session);
+        return replaced != null && Arrays.stream(replaced).anyMatch(i -> i == property);
     }
 
     /** Compares the values for the database, because a converted class without equals() always looks dirty. */
@@ -66,8 +82,17 @@ final class Changes {
             PersistentCollection<?> collection, CollectionEntry entry, EventSource session) {
         CollectionPersister persister = entry.getLoadedPersister();
         return collection.isDirty() && persister != null && !onlyMirrors(collection, persister, session)
-                ? Stream.of(new Change(persister.getRole()))
+                ? Stream.of(new Change(persister.getRole(), () -> isResized(entry, session)))
                 : Stream.empty();
+    }
+
+    private static boolean isResized(CollectionEntry entry, EventSource session) {
+        int stored = entry.getLoadedPersister().getSize(entry.getLoadedKey(), session);
+        return switch (entry.getSnapshot()) {
+            case Collection<?> loaded -> loaded.size() != stored;
+            case Map<?, ?> loaded -> loaded.size() != stored;
+            case null, default -> false;
+        };
     }
 
     /** Returns whether a flush would write nothing, because the elements own the association and are all saved. */

@@ -14,12 +14,12 @@ final class OutsideUnits {
     private OutsideUnits() {}
 
     /**
-     * Refuses the commit if such a unit has entities to insert or delete, and no transaction of its own that would do
-     * so. Only warns of a changed entity, because the program may save it with that unit's manager, even later.
+     * Refuses the commit if such a unit has changes, and no transaction of its own that would write them. It accepts a
+     * change that the program has saved with the unit's own manager, which uses another session.
      *
      * @param inView the holders of the entity managers that stay open, whose changes may be written later
      */
-    static void checkBeforeCommit(Set<?> inView, boolean isReadOnly, Warnings warnings) {
+    static void checkBeforeCommit(Set<?> inView, boolean isReadOnly) {
         EntityManagers.findBound(EntityManagers::staysOutside).forEach((factory, holder) -> {
             EventSource session = holder.getEntityManager().unwrap(EventSource.class);
             if (session.isTransactionInProgress()) {
@@ -31,8 +31,10 @@ final class OutsideUnits {
                 throw Errors.of(Code.REFUSED, "the " + fact + "its changes would never be flushed. " + REMEDY);
             }
             if (!isReadOnly && session.getHibernateFlushMode() != FlushMode.MANUAL && !inView.contains(holder)) {
-                Changes.find(session).map(Changes.Change::name).forEach(name -> warnings.logOnce(
-                        "The " + fact + "a change to " + name + " is lost unless you save it yourself. " + REMEDY));
+                Changes.find(session).filter(change -> !change.isSaved().getAsBoolean()).findFirst().ifPresent(lost -> {
+                    throw Errors.of(Code.REFUSED, "the " + fact + "a change to " + lost.name() + " would be lost. "
+                            + REMEDY + ", or detach the entity if you save it later");
+                });
             }
         });
     }

@@ -11,17 +11,15 @@ import assent.spring.AssentTransactionManager;
 import assent.tests.Stage;
 import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityManagerFactory;
-import java.util.Map;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.boot.autoconfigure.AutoConfigurations;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
-import org.springframework.boot.test.system.CapturedOutput;
-import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.annotation.Bean;
 import org.springframework.orm.jpa.JpaTransactionManager;
 import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
@@ -116,9 +114,9 @@ class UnitsTest {
                 .isInstanceOf(AssentException.class).hasMessageContaining("transactionManagerRef"));
     }
 
-    @Test
-    @ExtendWith(OutputCaptureExtension.class)
-    void warnsOfTheChangesOfAUnitThatStaysOutside(CapturedOutput log) {
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void refusesToCommitWithoutTheChangesOfAUnitThatStaysOutside(boolean changesCollection) {
         outside().run(context -> {
             EntityManager entities =
                     SharedEntityManagerCreator.createSharedEntityManager(context.getBean(EntityManagerFactory.class));
@@ -127,22 +125,21 @@ class UnitsTest {
             Note.reset(Stage.A);
             TransactionTemplate reader = new TransactionTemplate(assents.getTransactionManager());
             reader.setReadOnly(true);
-            Map.<String, Consumer<Note>>of("Note is", note -> note.amount++, "Note.tags is", note -> note.tags.add("a"))
-                    .forEach((name, change) -> {
-                        Supplier<Note> changed = () -> {
-                            Note note = entities.find(Note.class, 1L);
-                            change.accept(note);
-                            return note;
-                        };
-                        reader.execute(status -> changed.get());
-                        assents.executeWithoutResult(status -> entities.detach(changed.get()));
-                        assertThat(log).doesNotContain(name);
-                        assents.execute(status -> changed.get());
-                        Note savedLater = assents.execute(status -> changed.get());
-                        local.execute(own -> entities.merge(savedLater));
-                        assertThat(log).containsOnlyOnce(name + " lost unless you save it");
-                    });
-            assertThat(Stage.A.ask("SELECT amount + (SELECT count(*) FROM orm_tags) FROM orm_notes")).isEqualTo(2);
+            Consumer<Note> change = changesCollection ? note -> note.tags.add("a") : note -> note.amount++;
+            Supplier<Note> changed = () -> {
+                Note note = entities.find(Note.class, 1L);
+                change.accept(note);
+                return note;
+            };
+            assertThatThrownBy(() -> assents.execute(status -> changed.get())).isInstanceOf(AssentException.class)
+                    .hasMessageContaining(changesCollection ? "Note.tags would be lost" : "Note would be lost");
+            reader.execute(status -> changed.get());
+            assents.executeWithoutResult(status -> entities.detach(changed.get()));
+            assents.executeWithoutResult(status -> {
+                Note saved = changed.get();
+                local.execute(own -> entities.merge(saved));
+            });
+            assertThat(Stage.A.ask("SELECT amount + (SELECT count(*) FROM orm_tags) FROM orm_notes")).isOne();
         });
     }
 
