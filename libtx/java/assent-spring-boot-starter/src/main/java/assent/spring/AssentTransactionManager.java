@@ -80,8 +80,8 @@ public final class AssentTransactionManager extends JtaTransactionManager
     }
 
     /**
-     * Chooses what the client's transactions do when a router's key changes. Without this call they follow the key, and
-     * the first write in a second shard logs a warning. Spring Boot makes it for {@code assent.shard-change}.
+     * Chooses what the client's transactions do when a router's key changes. Without this call, a statement for a
+     * second shard is refused. Spring Boot makes it for {@code assent.shard-change}.
      */
     public void setShardChange(ShardChange change) {
         Objects.requireNonNull(change, "change");

@@ -54,8 +54,11 @@ record Route(Manager manager, DataSource source, Router router, RoutedUnit unit)
         }
     }
 
-    /** Returns the resource that a local manager would choose now. A lazy proxy would leave that open. */
+    /** Returns the resource that a local manager would choose now, unless a lazy proxy or a tenant decides that. */
     Optional<String> findChoice() {
+        if (unit != null && unit.sourcing().hasProvider()) {
+            return Optional.empty();
+        }
         try {
             return source instanceof AbstractRoutingDataSource
                     || !source.isWrapperFor(LazyConnectionDataSourceProxy.class)

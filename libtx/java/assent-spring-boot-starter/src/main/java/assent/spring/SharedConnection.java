@@ -8,7 +8,6 @@ import assent.internal.drivers.Shards;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Optional;
-import java.util.concurrent.atomic.AtomicBoolean;
 import javax.sql.DataSource;
 import org.springframework.jdbc.CannotGetJdbcConnectionException;
 import org.springframework.jdbc.datasource.ConnectionHandle;
@@ -22,8 +21,6 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * JTA, Spring would give each its own, and choose again after a suspension, in the last flush and in the hooks.
  */
 final class SharedConnection implements ConnectionHandle, TransactionSynchronization {
-    private static final AtomicBoolean HAS_WARNED = new AtomicBoolean();
-
     private final Route route;
     private final Owner owner;
     private final boolean isNewTransaction;
@@ -44,7 +41,7 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
         this.isNewTransaction = isNewTransaction;
         this.lender = route.unit() == null ? null : route.unit().newLender(isNewTransaction);
         this.choiceAtBegin = owner.isReadOnly() ? Optional.empty() : route.findChoice();
-        this.mustKeepChoice = route.manager().shardRule().stays() && (lender == null || !lender.hasConnected());
+        this.mustKeepChoice = !route.manager().shardRule().follows() && (lender == null || !lender.hasConnected());
     }
 
     /** Returns whether the thread holds no connection of this data source, although a holder is bound. */
@@ -216,20 +213,15 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
         }
     }
 
-    /** Reports that a local manager would have taken another database at the begin. The program may intend that. */
+    /** Forbids the commit if a local manager would have taken another database at the begin. */
     private void checkChoice() {
         String used = lease == null ? null : lease.resource().orElse(null);
-        if (used == null || choiceAtBegin.orElse(used).equals(used)) {
-            return;
-        }
-        String problem = "a router chose " + choiceAtBegin.get() + " when a transaction began, and " + used
-                + " at its first statement. Assent follows the statement, and Spring's own managers the begin. Keep "
-                + "the choice until the transaction has ended, or put a LazyConnectionDataSourceProxy around the "
-                + "router if the first statement should decide";
-        if (mustKeepChoice) {
-            owner.gate().forbidCommit(Errors.of(Code.REFUSED, "assent.shard-change is stay, but " + problem));
-        } else if (!HAS_WARNED.getAndSet(true)) {
-            System.getLogger("assent").log(System.Logger.Level.WARNING, problem);
+        if (mustKeepChoice && used != null && !choiceAtBegin.orElse(used).equals(used)) {
+            owner.gate().forbidCommit(Errors.of(Code.REFUSED, "a router chose " + choiceAtBegin.get() + " when the "
+                    + "transaction began, which Spring's own managers would use, and " + used + " at its first "
+                    + "statement. Keep the choice until the transaction has ended. If the first statement should "
+                    + "decide, put a LazyConnectionDataSourceProxy around the router, or set "
+                    + "assent.shard-change=follow"));
         }
     }
 }

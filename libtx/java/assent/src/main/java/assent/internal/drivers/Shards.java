@@ -149,9 +149,6 @@ public final class Shards {
         }
         Choice now = router.ask();
         Optional<Shard> fixed = user.overrule(now, writes);
-        if (writes) {
-            owners.shardRule().noteWrite(first.choice(), fixed.map(Shard::choice).orElse(now));
-        }
         return fixed.isPresent() ? fixed.get() : moveTo(follow(now, writes));
     }
 
@@ -176,11 +173,16 @@ public final class Shards {
             }
             return reader;
         }
-        if (intent == Intent.UNCLEAR && !isReplica(first) && !isAlias(now, first)) {
-            doubt = "the transaction began in " + first.choice().describe() + ", and the router now leads to "
-                    + now.describe() + ", as it did before anything was chosen, so Assent cannot tell where to write. "
-                    + "To show a choice, let determineCurrentLookupKey() return null without one, and name the "
-                    + "default shard with setDefaultTargetDataSource()" + owners.shardRule().suggestStaying();
+        if (intent == Intent.EXPLICIT && !owners.shardRule().follows() && leavesFirstShard(now)) {
+            throw refuse("the transaction began in the shard " + first.choice().describe() + ", and the router's key "
+                    + "now leads to " + now.describe() + ". Set assent.shard-change=stay to keep each transaction in "
+                    + "its first shard, as Spring does, or assent.shard-change=follow if you intend this. If you "
+                    + "create the AssentTransactionManager yourself, call its setShardChange(). Without Spring, open a "
+                    + "session for each shard");
+        }
+        Optional<String> unclear = explainUnclear(intent, now);
+        if (unclear.isPresent()) {
+            doubt = unclear.get();
             if (writes) {
                 throw refuse(doubt);
             }
@@ -193,6 +195,28 @@ public final class Shards {
                     + ", and now none is chosen. Choose one for each statement");
         }
         return known.isPresent() ? known.get() : connect(now);
+    }
+
+    /** Returns why a key that may mean no choice could also mean another shard than the first. */
+    private Optional<String> explainUnclear(Intent intent, Choice now) throws SQLException {
+        if (intent == Intent.UNCLEAR && leavesFirstShard(now)) {
+            return Optional.of("the transaction began in " + first.choice().describe() + ", and the router now leads "
+                    + "to " + now.describe() + ", as it did before anything was chosen, so Assent cannot tell where to "
+                    + "write. To show a choice, let determineCurrentLookupKey() return null without one, and name the "
+                    + "default shard with setDefaultTargetDataSource()" + owners.shardRule().suggestStaying());
+        }
+        if (intent == Intent.NONE && owners.shardRule().follows() && now.origin() != null
+                && !now.agreesWith(first.choice()) && leavesFirstShard(now) && !profile(now).isReadOnly()) {
+            return Optional.of("the transaction began in " + first.choice().describe() + ", and the router's key is "
+                    + "now null, which leads to " + now.describe() + ", so Assent cannot tell where to write. Set the "
+                    + "key of the shard that you mean, or restore the previous key instead of clearing it");
+        }
+        return Optional.empty();
+    }
+
+    /** Returns false if another target than the first has the same data, because it is its primary or second pool. */
+    private boolean leavesFirstShard(Choice choice) throws SQLException {
+        return !isReplica(first) && !isAlias(choice, first);
     }
 
     /** Returns whether the shard is known to be a replica. */

@@ -61,6 +61,13 @@ final class App implements AutoCloseable {
         Stage.reset();
     }
 
+    /** Returns an application whose statements follow the router's key under Assent. */
+    static App following(Manager kind) {
+        App app = new App(kind);
+        app.setProperty("assent.shard-change", "follow");
+        return app;
+    }
+
     HikariDataSource pool(Bank bank, int limit) {
         HikariDataSource pool = bank.pool();
         pool.setMaximumPoolSize(limit);

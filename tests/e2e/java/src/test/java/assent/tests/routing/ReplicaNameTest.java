@@ -60,7 +60,7 @@ class ReplicaNameTest extends RouterTestBase {
 
     @Test
     void aReadGoesToTheReplicasOwnShard() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.startWithoutJpa(route(() -> shard, app.open(A), Map.of(B, app.open(B), REPLICA, openReplica(app))));
             app.run(() -> {
                 app.credit(1);
@@ -73,7 +73,7 @@ class ReplicaNameTest extends RouterTestBase {
 
     @Test
     void aPoolForAnotherSchemaIsNoReplica() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             HikariDataSource tenant = app.pool(A, 1);
             tenant.setSchema("pg_catalog");
             app.startWithoutJpa(route(() -> shard, app.open(A), Map.of(B, app.wrap(A, tenant))));

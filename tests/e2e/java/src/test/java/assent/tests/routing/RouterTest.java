@@ -146,7 +146,7 @@ class RouterTest extends RouterTestBase {
 
     @Test
     void aSessionKeepsAConnectionThatItWasGiven() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, shards(app));
             app.run(() -> inB(() -> app.jdbc.execute((Connection connection) -> {
                 try (Session given = app.factory.unwrap(SessionFactory.class)
@@ -190,7 +190,7 @@ class RouterTest extends RouterTestBase {
     @ParameterizedTest
     @EnumSource
     void aQueuedChangeKeepsTheChoiceFromTheBegin(Manager manager) {
-        try (App app = new App(manager)) {
+        try (App app = App.following(manager)) {
             app.start(Driver.PGJDBC, shards(app));
             inB(() -> app.run(() -> {
                 app.entities.persist(new Account(101));
@@ -216,7 +216,7 @@ class RouterTest extends RouterTestBase {
 
     @Test
     void aTransactionMayChooseTheDefaultAfterItsBegin() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, shards(app));
             for (Runnable work : List.<Runnable>of(() -> app.credit(1), () -> app.find(2).balance++,
                     () -> app.entities.persist(new Account(101)))) {
@@ -455,7 +455,7 @@ class RouterTest extends RouterTestBase {
     @ParameterizedTest
     @CsvSource({"true, true", "true, false", "false, true", "false, false"})
     void eachStatementFollowsAnExplicitChoice(boolean isLazy, boolean hasJpa) {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             DataSource source = isLazy ? new LazyConnectionDataSourceProxy(shards(app)) : shards(app);
             if (hasJpa) {
                 app.start(Driver.PGJDBC, source);
@@ -472,18 +472,17 @@ class RouterTest extends RouterTestBase {
                 in(A, () -> app.credit(2));
                 inB(() -> assertThat(app.balance(2)).isEqualTo(OPENING_BALANCE));
                 in(A, () -> assertThat(app.balance(2)).isEqualTo(OPENING_BALANCE + 1));
-                app.credit(3);
             };
             app.runAndFail(transfer);
             app.run(transfer);
-            assertCredited(List.of(1, 2), List.of(1, 3));
+            assertCredited(List.of(1, 2), List.of(1));
         }
     }
 
     @ParameterizedTest
     @ValueSource(ints = {0, 10})
     void oneFlushWritesEachEntityToItsShard(int batchSize) {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.settings.put("hibernate.jdbc.batch_size", batchSize);
             app.start(Driver.PGJDBC, new LazyConnectionDataSourceProxy(shards(app)));
             in(A, () -> app.run(() -> {
@@ -507,7 +506,7 @@ class RouterTest extends RouterTestBase {
 
     @Test
     void earlyInsertsAndCascadesReachTheirShards() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, shards(app));
             List.of(A, B).forEach(bank -> bank.execute("CREATE TABLE ids (name text, next int)",
                     "CREATE TABLE basket (id int GENERATED ALWAYS AS IDENTITY (START " + (bank == A ? 1 : 10) + "))",
@@ -529,7 +528,7 @@ class RouterTest extends RouterTestBase {
 
     @Test
     void aStreamKeepsItsShardWhileTheProgramWritesToAnother() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, shards(app));
             app.run(() -> inB(() -> {
                 try (Stream<Account> rows =
@@ -546,7 +545,7 @@ class RouterTest extends RouterTestBase {
 
     @Test
     void refusesToWriteOneEntityForTwoShards() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, shards(app));
             for (Runnable credit : List.<Runnable>of(() -> app.find(1).balance++, () -> query(app, 1).balance++)) {
                 assertThatThrownBy(() -> app.run(() -> {
@@ -566,7 +565,7 @@ class RouterTest extends RouterTestBase {
 
     @Test
     void refusesOneBatchForTwoShards() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, shards(app));
             assertThatThrownBy(() -> app.run(() -> {
                 try (StatelessSession session = app.factory.unwrap(SessionFactory.class).openStatelessSession()) {
@@ -580,7 +579,7 @@ class RouterTest extends RouterTestBase {
 
     @Test
     void refusesAWriteIfTheKeyMayMeanThatNothingIsChosen() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, shardsWithoutNull(app));
             for (Runnable write : List.<Runnable>of(() -> app.credit(6), () -> app.find(6).balance++,
                     () -> app.find(5).balance++, () -> app.entities.persist(new Account(101)))) {
@@ -602,7 +601,7 @@ class RouterTest extends RouterTestBase {
     @ParameterizedTest
     @EnumSource
     void aReadUnderAReplicasKeySeesTheTransactionsWrites(Manager manager) {
-        try (App app = new App(manager)) {
+        try (App app = App.following(manager)) {
             HikariDataSource standby = app.pool(B, 1);
             standby.setConnectionInitSql("SET default_transaction_read_only = on");
             app.start(Driver.PGJDBC, route(() -> shard, app.open(A), Map.of(B, app.wrap(B, standby))));
@@ -641,7 +640,7 @@ class RouterTest extends RouterTestBase {
 
     @Test
     void aCallbackMayChooseTheDefaultDuringAFlush() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, shards(app));
             app.run(() -> inB(() -> {
                 Account account = app.find(1);
@@ -654,7 +653,7 @@ class RouterTest extends RouterTestBase {
 
     @Test
     void aCallbackWithoutAChoiceStaysWithItsEntity() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, shards(app));
             app.run(() -> {
                 Account account = findInB(app, Account.class);
@@ -669,7 +668,7 @@ class RouterTest extends RouterTestBase {
     @ParameterizedTest
     @ValueSource(booleans = {true, false})
     void aLazyCollectionComesFromItsOwnersShard(boolean beginsInA) {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, beginsInA ? shards(app) : shardsWithoutNull(app));
             List.of(A, B).forEach(bank -> bank.execute("CREATE TABLE basket AS SELECT 1 AS id",
                     "CREATE TABLE line AS SELECT 1 AS id, 1 AS basket_id", "GRANT ALL ON basket, line TO app"));
@@ -689,7 +688,7 @@ class RouterTest extends RouterTestBase {
 
     @Test
     void refusesToWriteAReferenceThatWasLoadedFromAnotherShard() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, shards(app));
             assertThatThrownBy(() -> app.run(() -> {
                 in(A, () -> app.credit(1));
@@ -702,7 +701,7 @@ class RouterTest extends RouterTestBase {
     @ParameterizedTest
     @ValueSource(booleans = {true, false})
     void refusesToWriteAReferenceThatWasLoadedUnderAnotherChoice(boolean isConnected) {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, shards(app));
             Runnable credit = () -> inB(() -> {
                 if (isConnected) {
@@ -724,7 +723,7 @@ class RouterTest extends RouterTestBase {
     @ParameterizedTest
     @EnumSource
     void aRefreshOrLazyCollectionIgnoresALaterChoice(Manager manager) {
-        try (App app = new App(manager)) {
+        try (App app = App.following(manager)) {
             startWithTags(app);
             B.execute("INSERT INTO customer_tags VALUES (1, 'old')");
             inB(() -> app.run(() -> {
@@ -744,7 +743,7 @@ class RouterTest extends RouterTestBase {
 
     @Test
     void retriesIfTheFirstLookAtAShardLosesItsConnection() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             AtomicBoolean isRestarting = new AtomicBoolean();
             DataSource pool = new DelegatingDataSource(app.pool(B, 1)) {
                 @Override
@@ -792,7 +791,7 @@ class RouterTest extends RouterTestBase {
 
     @Test
     void refusesToMoveAnOwnSessionToAnotherSessionsShard() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, shards(app));
             Runnable transfer = () -> {
                 try (EntityManager own = app.factory.createEntityManager()) {
@@ -842,7 +841,7 @@ class RouterTest extends RouterTestBase {
 
     @Test
     void refusesToReuseAPreparedWriteForAnotherShard() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.startWithoutJpa(shards(app));
             assertThatThrownBy(() -> inB(() -> app.run(() -> app.jdbc.execute(
                     "UPDATE accounts SET balance = balance + 1 WHERE id = 1", (PreparedStatement credit) -> {
@@ -856,7 +855,7 @@ class RouterTest extends RouterTestBase {
 
     @Test
     void aShardThatWasReadOnlyDoesNotStayAReplica() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             HikariDataSource pool = app.pool(B, 1);
             pool.setConnectionInitSql("SET default_transaction_read_only = on");
             app.start(Driver.PGJDBC, route(() -> shard, app.open(A), Map.of(B, app.wrap(B, pool))));
@@ -874,7 +873,7 @@ class RouterTest extends RouterTestBase {
     @ParameterizedTest
     @ValueSource(booleans = {true, false})
     void auditRowsAndVersionsStayWithTheirEntity(boolean isInView) {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, shards(app));
             List.of(A, B).forEach(bank -> bank.execute(
                     "CREATE TABLE contract AS SELECT 1 AS id, 0 AS version, 0 AS price",
@@ -918,7 +917,7 @@ class RouterTest extends RouterTestBase {
     @ParameterizedTest
     @CsvSource({"true, true", "true, false", "false, true", "false, false"})
     void aRefreshOrCascadeStaysWithItsEntity(boolean beginsInA, boolean merges) {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, beginsInA ? shards(app) : shardsWithoutNull(app));
             List.of(A, B).forEach(bank -> bank.execute("CREATE TABLE ids (name text, next int)",
                     "CREATE TABLE basket AS SELECT 1 AS id", "CREATE TABLE line (id int, basket_id int)",
@@ -946,7 +945,7 @@ class RouterTest extends RouterTestBase {
 
     @Test
     void aShardThatIsReadOnlyForNowPassesNoWriteOn() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             B.execute("ALTER ROLE app SET default_transaction_read_only = on");
             app.start(Driver.PGJDBC, route(() -> shard, app.open(A), Map.of(B, app.wrap(B, app.pool(B, 1)))));
             for (Runnable write : List.<Runnable>of(() -> app.find(2).balance++, () -> app.find(1).balance++,

@@ -112,7 +112,7 @@ class RowLockTest extends RouterTestBase {
 
     @Test
     void eachShardGetsItsOwnTimeoutBack() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, shards(app));
             Map<String, Object> hints = Map.of(TIMEOUT, 30_000);
             app.run(() -> {

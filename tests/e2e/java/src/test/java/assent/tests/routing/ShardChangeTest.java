@@ -10,10 +10,6 @@ import assent.tests.Driver;
 import assent.tests.routing.App.Manager;
 import jakarta.persistence.EntityManager;
 import java.util.List;
-import java.util.concurrent.CopyOnWriteArrayList;
-import java.util.logging.Logger;
-import org.junit.jupiter.api.AfterEach;
-import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
@@ -23,19 +19,6 @@ import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
 /** The property assent.shard-change. */
 class ShardChangeTest extends RouterTestBase {
     private static final String PROPERTY = "assent.shard-change";
-
-    private final Logger logger = Logger.getLogger("assent");
-    private final List<String> warnings = new CopyOnWriteArrayList<>();
-
-    @BeforeEach
-    void collectWarnings() {
-        logger.setFilter(line -> !line.getMessage().contains(PROPERTY) || !warnings.add(line.getMessage()));
-    }
-
-    @AfterEach
-    void stopCollecting() {
-        logger.setFilter(null);
-    }
 
     @ParameterizedTest
     @CsvSource({"SPRING, true", "SPRING, false", "ASSENT, true", "ASSENT, false"})
@@ -60,15 +43,14 @@ class ShardChangeTest extends RouterTestBase {
             }));
             assertCredited(List.of(3), hasJpa ? List.of(1, 2, 4) : List.of(1, 2));
             assertThat(B.ask("SELECT count(*) FROM accounts WHERE id = 101")).isEqualTo(hasJpa ? 1 : 0);
-            assertThat(warnings).isEmpty();
         }
     }
 
     @ParameterizedTest
-    @ValueSource(booleans = {true, false})
-    void stayCommitsNothingIfSpringWouldHaveBegunElsewhere(boolean isLazy) {
+    @CsvSource({"stay, true", "stay, false", "'', true", "'', false"})
+    void onlyFollowCommitsIfSpringWouldHaveBegunElsewhere(String change, boolean isLazy) {
         try (App app = new App(Manager.ASSENT)) {
-            app.setProperty(PROPERTY, "stay");
+            app.setProperty(PROPERTY, change);
             app.start(Driver.PGJDBC, isLazy ? new LazyConnectionDataSourceProxy(shards(app)) : shards(app));
             Runnable work = () -> app.run(() -> {
                 inB(() -> app.balance(1));
@@ -125,7 +107,7 @@ class ShardChangeTest extends RouterTestBase {
     }
 
     @Test
-    void followTransfersBetweenShardsWithoutAWarning() {
+    void followTransfersBetweenShards() {
         try (App app = new App(Manager.ASSENT)) {
             app.setProperty(PROPERTY, "follow");
             app.start(Driver.PGJDBC, shards(app));
@@ -138,30 +120,46 @@ class ShardChangeTest extends RouterTestBase {
             app.runAndFail(transfer);
             app.run(transfer);
             assertCredited(List.of(1, 3), List.of(2, 4));
-            assertThat(warnings).isEmpty();
         }
     }
 
-    @ParameterizedTest
-    @ValueSource(booleans = {true, false})
-    void withoutItTheFirstWriteInASecondShardWarns(boolean writesEntity) {
+    @Test
+    void withoutItAChangeOfTheKeyIsRefused() {
         try (App app = new App(Manager.ASSENT)) {
             app.start(Driver.PGJDBC, shards(app));
-            inB(() -> app.run(() -> {
-                app.find(1).balance++;
-                shard = A;
-                app.balance(1);
-            }));
-            assertThat(warnings).isEmpty();
-            for (int id : List.of(2, 3)) {
-                app.run(() -> {
-                    inB(() -> app.balance(1));
-                    in(A, writesEntity ? () -> app.find(id).balance++ : () -> app.credit(id));
-                });
+            for (Runnable work : List.<Runnable>of(() -> app.credit(2), () -> app.balance(2), () -> app.find(2),
+                    () -> app.entities.persist(new Account(101)))) {
+                assertThatThrownBy(() -> inB(() -> app.run(() -> {
+                    app.credit(1);
+                    in(A, work);
+                }))).hasMessageContainingAll("shard bank_b", "to bank_a", PROPERTY + "=stay", PROPERTY + "=follow");
             }
-            assertThat(warnings).singleElement().asString()
-                    .contains("shard bank_b", "to bank_a", PROPERTY + "=stay", PROPERTY + "=follow");
-            assertCredited(List.of(2, 3), List.of(1));
+            inB(() -> app.run(() -> {
+                app.find(3).balance++;
+                shard = A; // No statement has this key, because the flush follows the entity.
+            }));
+            assertCredited(List.of(), List.of(3));
+        }
+    }
+
+    @Test
+    void followRefusesAWriteUnderANullKeyOutsideOfTheDefaultShard() {
+        try (App app = new App(Manager.ASSENT)) {
+            app.setProperty(PROPERTY, "follow");
+            app.start(Driver.PGJDBC, shards(app));
+            for (Runnable write : List.<Runnable>of(() -> app.credit(2), () -> app.find(2).balance++,
+                    () -> app.entities.persist(new Account(101)))) {
+                assertThatThrownBy(() -> app.run(() -> {
+                    inB(() -> app.credit(1));
+                    write.run();
+                })).hasMessageContaining("key is now null");
+            }
+            app.run(() -> {
+                app.credit(3);
+                inB(() -> app.find(4).balance++);
+                app.credit(5);
+            });
+            assertCredited(List.of(3, 5), List.of(4));
         }
     }
 
@@ -174,11 +172,10 @@ class ShardChangeTest extends RouterTestBase {
             Runnable transfer = () -> {
                 inB(() -> app.credit(1));
                 in(A, () -> app.credit(2));
-                app.credit(3); // A null key means the first shard.
             };
             if (hasNull) {
                 app.run(transfer);
-                assertCredited(List.of(2), List.of(1, 3));
+                assertCredited(List.of(2), List.of(1));
             } else {
                 assertThatThrownBy(() -> app.run(transfer)).hasMessageContaining("return null without one")
                         .hasMessageNotContaining("=stay");

@@ -372,7 +372,7 @@ class TenantTest {
 
     @Test
     void aRouterMayLeadToSchemasOfOnePool() {
-        try (App app = new App(Manager.ASSENT)) {
+        try (App app = App.following(Manager.ASSENT)) {
             setUpSchemas(app, Driver.PGJDBC, Way.PROXY);
             AbstractRoutingDataSource router = new AbstractRoutingDataSource() {
                 @Override
