@@ -13,6 +13,7 @@
     <spring-boot.version>4.2.1</spring-boot.version>
     <jooq.version>3.21.10</jooq.version>
     <mariadb.version>4.0.0</mariadb.version>
+    <mybatis-spring.version>4.1.0</mybatis-spring.version>
   </properties>
 
   <dependencyManagement>
@@ -73,6 +74,16 @@
     <dependency>
       <groupId>org.hibernate.orm</groupId>
       <artifactId>hibernate-envers</artifactId>
+    </dependency>
+    <dependency>
+      <groupId>org.mybatis</groupId>
+      <artifactId>mybatis</artifactId>
+      <version>3.6.0</version>
+    </dependency>
+    <dependency>
+      <groupId>org.mybatis</groupId>
+      <artifactId>mybatis-spring</artifactId>
+      <version>${mybatis-spring.version}</version>
     </dependency>
     <dependency>
       <groupId>p6spy</groupId>
@@ -187,6 +198,7 @@
         <spring-boot.version>3.5.16</spring-boot.version>
         <jooq.version>3.19.40</jooq.version>
         <mariadb.version>3.5.11</mariadb.version>
+        <mybatis-spring.version>3.0.5</mybatis-spring.version>
       </properties>
     </profile>
     <profile>

@@ -100,6 +100,9 @@ public final class AssentTransactionManager extends JtaTransactionManager
     public void afterSingletonsInstantiated() {
         if (beans != null && assent.transactionManager() instanceof Manager manager) {
             routes = Route.findAll(manager, beans, HAS_JPA ? RoutedUnit.findAll(beans) : Map.of());
+            if (manager.shardRule().follows()) {
+                MyBatis.limitCaches(beans, routes);
+            }
         }
     }
 

@@ -73,8 +73,10 @@ final class RoutedConnection implements InvocationHandler {
                 return shards.facade();
             } else if (arguments != null && (name.startsWith("execute") || name.equals("addBatch"))) {
                 moveTo(route((String) arguments[0]));
-            } else if (name.equals("addBatch") && user.hidesBatches() || isReusedElsewhere(name)) {
+            } else if (name.equals("addBatch") && user.hidesBatches()) {
                 moveTo(shards.choose(true));
+            } else if (isReusedElsewhere(name)) {
+                moveTo(shards.choose(!Reads.isQuery((String) options[0])));
             } else if (name.startsWith("set") && method.getDeclaringClass() == Statement.class) {
                 settings.put(method, arguments);
             }
@@ -83,10 +85,10 @@ final class RoutedConnection implements InvocationHandler {
             return result instanceof ResultSet rows && user.tracksRows() ? track(rows, proxy) : result;
         }
 
-        /** Finds a prepared write that runs under another choice, as when MyBatis reuses its statements. */
+        /** Finds a prepared statement that runs under another choice, as when MyBatis reuses its statements. */
         private boolean isReusedElsewhere(String call) {
             boolean takesRow = call.equals("addBatch") || call.startsWith("execute") && !call.endsWith("Batch");
-            return takesRow && shards.hasLeft(shard) && !Reads.isQuery((String) options[0]);
+            return takesRow && shards.hasLeft(shard);
         }
 
         private void moveTo(Shard next) throws SQLException {

@@ -87,6 +87,10 @@ final class App implements AutoCloseable {
         beans.getEnvironment().getPropertySources().addFirst(new MapPropertySource(name, Map.of(name, value)));
     }
 
+    <T> void addBean(Class<T> type, T bean) {
+        beans.registerBean(type, () -> bean);
+    }
+
     /** Adds a persistence unit. Hibernate asks the database nothing at the start, when no shard is chosen. */
     void addUnit(String name, Driver driver, DataSource source, Map<String, Object> own) {
         BeanDefinitionCustomizer rank = definition -> definition.setPrimary(name.equals("unit"));
