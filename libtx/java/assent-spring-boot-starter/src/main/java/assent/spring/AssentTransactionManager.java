@@ -58,7 +58,6 @@ public final class AssentTransactionManager extends JtaTransactionManager
 
     private final transient Assent assent;
     private final transient DataSourceGuard dataSources;
-    private final transient Warnings warnings = new Warnings();
     private transient ListableBeanFactory beans;
     private transient volatile List<Route> routes = List.of();
 
@@ -227,7 +226,6 @@ public final class AssentTransactionManager extends JtaTransactionManager
         super.prepareSynchronization(status, definition);
         if (HAS_JPA && status.hasTransaction() && status.isNewSynchronization()) {
             ((Scope) status.getTransaction()).inView = Set.copyOf(EntityManagers.findAllBound().values());
-            ((Scope) status.getTransaction()).isLastFlush = definition == FinalFlush.SCOPE;
             EntityManagers.enterScope(status);
             if (!status.isNewTransaction()) {
                 FinalFlush.enclose(assent, this);
@@ -291,11 +289,7 @@ public final class AssentTransactionManager extends JtaTransactionManager
                 if (HAS_JPA && !status.isNewTransaction() && !isReadOnly && !status.isRollbackOnly()) {
                     EntityManagers.flushAtEnd(scope.inView);
                 }
-                if (scope.isLastFlush) {
-                    dataSources.checkAfterLastFlush(warnings);
-                } else {
-                    dataSources.checkBeforeCommit();
-                }
+                dataSources.checkBeforeCommit();
                 scope.connections.forEach(SharedConnection::keepSession);
                 if (HAS_JPA) {
                     OutsideUnits.checkBeforeCommit(scope.inView, isReadOnly);
@@ -325,7 +319,7 @@ public final class AssentTransactionManager extends JtaTransactionManager
     protected void doCommit(DefaultTransactionStatus status) {
         Scope scope = (Scope) status.getTransaction();
         if (HAS_JPA && isOpen(scope.begun)) {
-            FinalFlush.follow(assent, () -> dataSources.checkAfterLastFlush(warnings));
+            FinalFlush.follow(assent, dataSources::checkBeforeCommit); // Check again for the entities' callbacks.
         }
         try {
             commit(scope.begun);
@@ -452,7 +446,6 @@ public final class AssentTransactionManager extends JtaTransactionManager
         Set<?> inView = Set.of(); // the holders of the entity managers that outlast the method
         List<LateClose> entityManagers = List.of();
         TransactionException commitFailure;
-        boolean isLastFlush; // only entities' callbacks run in it
         boolean hasUnfinishedHooks; // beforeCommit() is running, or has failed
 
         Scope(UserTransaction userTransaction) {

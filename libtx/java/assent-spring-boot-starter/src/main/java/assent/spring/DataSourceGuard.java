@@ -58,29 +58,14 @@ final class DataSourceGuard {
         }
     }
 
+    /** Refuses a data source in use that takes no part. It sees only DataSourceUtils, as in JdbcTemplate or jOOQ. */
     void checkBeforeCommit() {
-        List<DataSource> strangers = findStrangers();
-        if (!strangers.isEmpty()) {
-            throw Errors.of(Code.REFUSED, "the transaction has used " + describe(strangers.get(0)) + ", which takes no "
-                    + "part in it, so writes there may be committed already. " + REMEDY);
-        }
-    }
-
-    /** Warns of a callback's data source that takes no part. It does not refuse, because the callback may only read. */
-    void checkAfterLastFlush(Warnings warnings) {
-        findStrangers().forEach(stranger -> warnings.logOnce("An entity's callback has used " + describe(stranger)
-                + ", which takes no part in the transaction, so a rollback does not undo writes there. " + REMEDY));
-    }
-
-    /** Returns the data sources in use that take no part. It sees only DataSourceUtils, as in JdbcTemplate or jOOQ. */
-    private List<DataSource> findStrangers() {
-        List<DataSource> strangers = new ArrayList<>(0);
         for (Object key : TransactionSynchronizationManager.getResourceMap().keySet()) {
             if (key instanceof DataSource dataSource && !SharedConnection.isIdle(dataSource) && !accepts(dataSource)) {
-                strangers.add(dataSource);
+                throw Errors.of(Code.REFUSED, "the transaction has used " + describe(dataSource) + ", which takes no "
+                        + "part in it, so writes there may be committed already. " + REMEDY);
             }
         }
-        return strangers;
     }
 
     private static boolean leadsTo(DataSource dataSource, DataSource pool) {

@@ -16,7 +16,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * Spring would silently skip the listeners of an event that an entity's callback publishes in that flush.
  */
 final class FinalFlush implements Synchronization {
-    static final TransactionDefinition SCOPE =
+    private static final TransactionDefinition SCOPE =
             new DefaultTransactionDefinition(TransactionDefinition.PROPAGATION_MANDATORY);
 
     private final Assent assent;

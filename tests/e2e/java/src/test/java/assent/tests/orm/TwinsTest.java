@@ -31,11 +31,8 @@ import org.junit.jupiter.api.Named;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestInstance;
-import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
-import org.springframework.boot.test.system.CapturedOutput;
-import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.orm.jpa.EntityManagerProxy;
@@ -294,21 +291,22 @@ class TwinsTest {
     }
 
     @Test
-    @ExtendWith(OutputCaptureExtension.class)
-    void warnsOfAPoolThatOnlyACallbackUses(CapturedOutput log) throws Exception {
+    void refusesAPoolThatOnlyACallbackUses() throws Exception {
         try (HikariDataSource pool = Stage.B.pool()) {
-            Runnable read = () -> new JdbcTemplate(pool).execute("SELECT 1");
-            ours.reset().run(() -> ours.changeNote(read));
-            assertThat(ours.stored()).isOne();
-            assertThat(log).contains("callback has used a com.zaxxer.hikari.HikariDataSource");
+            Runnable use = () -> new JdbcTemplate(pool).execute("SELECT 1");
+            assertThatThrownBy(() -> ours.reset().run(() -> ours.changeNote(use)))
+                    .hasMessageContaining("has used a com.zaxxer.hikari.HikariDataSource");
+            assertThat(ours.stored()).isZero();
 
             assent.userTransaction().begin();
-            changeInView(read);
-            assent.userTransaction().commit();
-            assertThat(ours.stored()).isOne();
+            changeInView(use);
+            assertThatThrownBy(assent.userTransaction()::commit).hasMessageContaining("assent.outside");
+            assertThat(ours.stored()).isZero();
 
-            ours.run(() -> assertThat(ours.call(() -> changeInView(read)).failure()).isEmpty());
-            assertThat(ours.stored()).isOne();
+            assertThatThrownBy(() -> ours.run(() -> ours.call(() -> changeInView(use))))
+                    .hasMessageContaining("assent.outside");
+            assertThat(ours.stored()).isZero();
+            assertThat(TransactionSynchronizationManager.getResourceMap()).isEmpty();
             assertThat(pool.getHikariPoolMXBean().getActiveConnections()).isZero();
         }
     }
