@@ -6,6 +6,7 @@ import static assent.tests.Stage.B;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatCode;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.assertj.core.api.Assertions.catchThrowable;
 
 import assent.tests.Bank;
 import assent.tests.Driver;
@@ -78,6 +79,26 @@ class TenantTest {
         for (String name : TENANTS) {
             A.execute("DROP SCHEMA " + name + " CASCADE");
             Stage.M.execute("REVOKE ALL ON " + name + ".* FROM app@'127.0.0.1'", "DROP SCHEMA " + name);
+        }
+    }
+
+    @Test
+    void refusesAProcedureOnATenantsPoolThatIsNotWrapped() {
+        try (App app = new App(Manager.ASSENT)) {
+            startWithDatabases(app, app.pool(B, 1));
+            B.execute("CREATE PROCEDURE credit() LANGUAGE sql AS '" + CREDIT + "'",
+                    "CREATE FUNCTION credited() RETURNS int LANGUAGE sql AS '" + CREDIT + " RETURNING id'");
+            for (Runnable call : List.<Runnable>of(() -> app.entities.createStoredProcedureQuery("credit").execute(),
+                    () -> app.entities.createNativeQuery("SELECT credited()").getResultList())) {
+                Throwable failure = catchThrowable(() -> app.run(() -> {
+                    call.run();
+                    throw new IllegalStateException("out of stock");
+                }));
+                assertThat(B.balance(1)).isEqualTo(OPENING_BALANCE);
+                assertThat(failure).hasMessageContaining("Wrap the pool of every tenant");
+            }
+        } finally {
+            B.execute("DROP ROUTINE IF EXISTS credit, credited");
         }
     }
 

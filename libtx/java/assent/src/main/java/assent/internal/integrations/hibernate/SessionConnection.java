@@ -20,7 +20,6 @@ import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.Optional;
 import java.util.Set;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Predicate;
 import org.hibernate.JDBCException;
 import org.hibernate.SessionEventListener;
@@ -42,8 +41,6 @@ public final class SessionConnection implements SessionEventListener {
                 case "toString" -> "Assent's hold on the connection";
                 default -> method.getReturnType() == int.class ? 0 : null;
             });
-
-    private static final AtomicBoolean HAS_WARNED = new AtomicBoolean();
 
     private final transient SharedSessionContractImplementor session;
     private final transient Sourcing sourcing;
@@ -340,16 +337,10 @@ public final class SessionConnection implements SessionEventListener {
         if (sourcing.tenants().exist() && !sql.isEmpty() && !Reads.isQuery(sql)) {
             checkTenant();
         }
-        if (lease.resource().isPresent() || sql.isEmpty() || Reads.isRead(sql) || sourcing.mayBypass()) {
-            return;
-        }
-        String problem = "a Hibernate session has got a connection that does not come from Assent, so a write would "
-                + "commit by itself. Wrap the pool of every tenant or shard with assent.dataSource()";
-        if (Reads.hasWrite(sql)) {
-            throw refuse(problem);
-        }
-        if (!HAS_WARNED.getAndSet(true)) {
-            System.getLogger("assent").log(System.Logger.Level.WARNING, problem);
+        if (lease.resource().isEmpty() && Reads.mayWrite(sql) && !sourcing.mayBypass()) {
+            throw refuse("a Hibernate session has got a connection that does not come from Assent, so a write, a "
+                    + "procedure or a function would commit by itself. Wrap the pool of every tenant or shard with "
+                    + "assent.dataSource()");
         }
     }
 
