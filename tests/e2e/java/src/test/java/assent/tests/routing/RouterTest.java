@@ -351,15 +351,10 @@ class RouterTest extends RouterTestBase {
 
     @Test
     @SuppressWarnings("serial")
-    void aUnitMayHaveItsOwnCoordinator() {
+    void refusesAUnitWithItsOwnCoordinator() {
         try (App app = new App(Manager.ASSENT)) {
             app.settings.put("hibernate.transaction.coordinator_class", new JtaTransactionCoordinatorBuilderImpl() {});
-            SessionFactory sessions = app.startNative(shards(app));
-            inB(() -> app.run(() -> {
-                sessions.getCurrentSession().find(Account.class, 1).balance++;
-                app.credit(2);
-            }));
-            assertCredited(List.of(), List.of(1, 2));
+            assertThatThrownBy(() -> app.startNative(shards(app))).hasStackTraceContaining("coordinator_class to jta");
         }
     }
 

@@ -56,13 +56,13 @@ public final class SessionHook implements ServiceContributor {
                 EntityOrigins.install(new Events(services.requireService(EventListenerRegistry.class)));
             }
         } else if (sourcing != null) {
-            System.getLogger("assent").log(System.Logger.Level.WARNING, "Assent cannot watch which shard or tenant the "
-                    + "sessions of a persistence unit use, so a flush may reach another one than the first statement. "
-                    + "Set hibernate.transaction.coordinator_class to jta, and keep META-INF/services of Assent's jar");
+            throw SettingsCheck.refuse("Assent cannot watch which shard or tenant its sessions use, so a flush could "
+                    + "reach another one than the first statement. Set hibernate.transaction.coordinator_class to jta, "
+                    + "and keep META-INF/services of Assent's jar");
         }
     }
 
-    /** Returns nothing for a plain wrapped pool, and for a factory whose sessions stay hidden. */
+    /** Returns nothing for a plain wrapped pool. */
     public static Optional<Sourcing> findSourcing(SessionFactoryImplementor factory) {
         return factory.getServiceRegistry().getService(TransactionCoordinatorBuilder.class) instanceof Builder builder
                 ? Optional.ofNullable(builder.unit).map(SessionCoordinator.Unit::sourcing)

@@ -129,7 +129,7 @@ public final class SettingsCheck implements Integrator {
         }
     }
 
-    private static HibernateException refuse(String reason) {
+    static HibernateException refuse(String reason) {
         return new HibernateException("this persistence unit cannot take part in Assent's transactions: " + reason);
     }
 }
