@@ -25,8 +25,8 @@ import java.util.concurrent.Flow;
 import java.util.concurrent.atomic.AtomicReference;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.factory.annotation.Qualifier;
 import org.springframework.boot.autoconfigure.AutoConfigurations;
@@ -34,8 +34,6 @@ import org.springframework.boot.context.properties.ConfigurationPropertiesBean;
 import org.springframework.boot.context.properties.bind.DataObjectPropertyName;
 import org.springframework.boot.test.context.FilteredClassLoader;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
-import org.springframework.boot.test.system.CapturedOutput;
-import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.annotation.Bean;
 import org.springframework.core.env.MapPropertySource;
 import org.springframework.core.env.SystemEnvironmentPropertySource;
@@ -168,17 +166,14 @@ class StartupTest {
                 .isEqualTo(1));
     }
 
-    @Test
-    @ExtendWith(OutputCaptureExtension.class)
-    void warnsOfANameThatCannotStayOutside(CapturedOutput log) {
+    @ParameterizedTest
+    @CsvSource({"orders, so it takes part", "assent, is no DataSource", "transactionManager, own transaction manager"})
+    void refusesANameThatCannotStayOutside(String name, String reason) {
         try (Assent assent = Assent.open()) {
-            runner.withBean("assent", Assent.class, () -> assent)
+            assertRefused(runner.withBean("assent", Assent.class, () -> assent)
                     .withBean("orders", DataSource.class, () -> assent.dataSource("bank_a", Stage.A.pool()))
-                    .withPropertyValues("assent.outside=orders,assent,transactionManager")
-                    .run(context -> assertThat(context).hasNotFailed());
+                    .withPropertyValues("assent.outside=" + name), reason);
         }
-        assertThat(log).contains(
-                "\"assent\", but that bean is no DataSource", "own transaction manager", "so it takes part");
     }
 
     @Test
