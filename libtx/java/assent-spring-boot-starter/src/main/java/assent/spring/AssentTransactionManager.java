@@ -4,6 +4,7 @@ import assent.Assent;
 import assent.AssentException;
 import assent.AssentTransaction;
 import assent.internal.core.Manager;
+import assent.internal.spring.RequestScope;
 import jakarta.transaction.HeuristicMixedException;
 import jakarta.transaction.HeuristicRollbackException;
 import jakarta.transaction.NotSupportedException;
@@ -17,6 +18,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
+import java.util.function.Consumer;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.BeanFactoryAware;
@@ -219,6 +221,7 @@ public final class AssentTransactionManager extends JtaTransactionManager
     protected void prepareSynchronization(DefaultTransactionStatus status, TransactionDefinition definition) {
         if (status.hasTransaction() && !status.isNewTransaction()) {
             takePart(definition);
+            forEachConnection(connection -> connection.enterMethod(status));
             if (HAS_JPA) {
                 RequestFlush.enter(assent, status, definition);
             }
@@ -232,19 +235,24 @@ public final class AssentTransactionManager extends JtaTransactionManager
             }
         }
         if (status.hasTransaction() && status.isNewSynchronization()) {
-            shareConnections((Scope) status.getTransaction(), status.isNewTransaction());
+            shareConnections((Scope) status.getTransaction(), status.isNewTransaction(),
+                    definition instanceof RequestScope);
         }
     }
 
-    private void shareConnections(Scope scope, boolean isNewTransaction) {
+    private void shareConnections(Scope scope, boolean isNewTransaction, boolean isRequest) {
         if (routes.isEmpty()) {
             return;
         }
         scope.connections = routes.stream()
                 .filter(route -> !dataSources.isOutside(route.source()))
-                .map(route -> new SharedConnection(route, isNewTransaction))
+                .map(route -> new SharedConnection(route, isNewTransaction, isRequest))
                 .toList();
         scope.connections.forEach(SharedConnection::bind);
+    }
+
+    private void forEachConnection(Consumer<SharedConnection> action) {
+        routes.forEach(route -> SharedConnection.find(route.source()).ifPresent(action));
     }
 
     private void takePart(TransactionDefinition definition) {
@@ -278,6 +286,7 @@ public final class AssentTransactionManager extends JtaTransactionManager
         if (HAS_JPA && status.hasTransaction() && !status.isNewTransaction()) {
             RequestFlush.leave(assent, status);
         }
+        forEachConnection(connection -> connection.leaveMethod(status));
         if (!status.hasTransaction() || !status.isNewSynchronization()) {
             return;
         }

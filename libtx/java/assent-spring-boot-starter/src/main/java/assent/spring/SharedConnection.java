@@ -13,6 +13,7 @@ import org.springframework.jdbc.CannotGetJdbcConnectionException;
 import org.springframework.jdbc.datasource.ConnectionHandle;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.DataSourceUtils;
+import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -26,8 +27,10 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
     private final boolean isNewTransaction;
     private final ConnectionHolder holder = new ConnectionHolder(this);
     private final RoutedUnit.Lender lender; // null without a unit
-    private final Optional<String> choiceAtBegin;
+    private final boolean isRequest;
     private final boolean mustKeepChoice;
+    private Optional<String> choiceAtBegin; // in a joined request, at the begin of the method that connects
+    private TransactionStatus method; // the outermost one that has begun before a joined request connected, or null
     private Object displaced; // the holder of an ended transaction whose hook has begun this one, or null
     private Shards own; // null while there is none, or if the unit lends its own
     private Lease lease; // of the first statement; null until the end
@@ -35,19 +38,46 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
     private boolean isUsed;
     private boolean isOver;
 
-    SharedConnection(Route route, boolean isNewTransaction) {
+    SharedConnection(Route route, boolean isNewTransaction, boolean isRequest) {
         this.route = route;
         this.owner = route.manager().findOwner().orElseThrow();
         this.isNewTransaction = isNewTransaction;
+        this.isRequest = isRequest;
         this.lender = route.unit() == null ? null : route.unit().newLender(isNewTransaction);
-        this.choiceAtBegin = owner.isReadOnly() ? Optional.empty() : route.findChoice();
-        this.mustKeepChoice = !route.manager().shardRule().follows() && (lender == null || !lender.hasConnected());
+        this.choiceAtBegin = owner.isReadOnly() || isRequest ? Optional.empty() : route.findChoice();
+        this.mustKeepChoice = !route.manager().shardRule().follows() && !hasConnected();
     }
 
     /** Returns whether the thread holds no connection of this data source, although a holder is bound. */
     static boolean isIdle(DataSource source) {
+        return find(source).filter(shared -> !shared.isUsed || shared.isOver).isPresent();
+    }
+
+    static Optional<SharedConnection> find(DataSource source) {
         return TransactionSynchronizationManager.getResource(source) instanceof ConnectionHolder bound
-                && bound.getConnectionHandle() instanceof SharedConnection shared && (!shared.isUsed || shared.isOver);
+                && bound.getConnectionHandle() instanceof SharedConnection shared
+                ? Optional.of(shared)
+                : Optional.empty();
+    }
+
+    /** Notes the router's choice where a plain request would begin its transaction. */
+    void enterMethod(TransactionStatus scope) {
+        if (isRequest && method == null && !hasConnected()) {
+            method = scope;
+            choiceAtBegin = route.findChoice();
+        }
+    }
+
+    /** Forgets the choice of a method that has run no statement. */
+    void leaveMethod(TransactionStatus scope) {
+        if (scope == method && !hasConnected()) {
+            method = null;
+            choiceAtBegin = Optional.empty();
+        }
+    }
+
+    private boolean hasConnected() {
+        return own != null || lender != null && lender.hasConnected();
     }
 
     /** Binds this to the thread when Spring's outermost scope has begun. It takes no connection from a pool. */

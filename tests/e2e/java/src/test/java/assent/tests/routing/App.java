@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import assent.Assent;
 import assent.Call;
 import assent.Vote;
+import assent.internal.spring.RequestScope;
 import assent.spring.AssentAutoConfiguration;
 import assent.spring.AssentJpaAutoConfiguration;
 import assent.tests.Bank;
@@ -37,6 +38,7 @@ import org.springframework.orm.jpa.persistenceunit.PersistenceManagedTypes;
 import org.springframework.orm.jpa.vendor.HibernateJpaVendorAdapter;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.TransactionStatus;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
@@ -234,6 +236,16 @@ final class App implements AutoCloseable {
                 throw new AssertionError(failure);
             });
             call.accept(vote.text().orElseThrow());
+        });
+    }
+
+    /** Like {@link #serve}, in the scope that the starter's filter opens around a request. */
+    void serveRequest(Runnable handler) {
+        PlatformTransactionManager manager = beans.getBean(PlatformTransactionManager.class);
+        serve(() -> {
+            TransactionStatus request = manager.getTransaction(new RequestScope(false));
+            handler.run();
+            manager.commit(request);
         });
     }
 

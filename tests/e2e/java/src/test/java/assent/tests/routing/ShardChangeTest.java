@@ -83,6 +83,27 @@ class ShardChangeTest extends RouterTestBase {
         }
     }
 
+    @ParameterizedTest
+    @CsvSource({"stay, true", "stay, false", "'', true", "'', false"})
+    void aJoinedRequestMayChooseUntilItsMethodBegins(String change, boolean hasJpa) {
+        try (App app = new App(Manager.ASSENT)) {
+            app.setProperty(PROPERTY, change);
+            if (hasJpa) {
+                app.start(Driver.PGJDBC, shards(app));
+            } else {
+                app.startWithoutJpa(shards(app));
+            }
+            app.serveRequest(() -> inB(() -> app.run(() -> app.credit(1))));
+            app.serveRequest(() -> {
+                app.run(() -> {});
+                inB(() -> app.credit(2));
+            });
+            assertThatThrownBy(() -> app.serveRequest(() -> app.run(() -> inB(() -> app.run(() -> app.credit(3))))))
+                    .hasStackTraceContaining("LazyConnectionDataSourceProxy");
+            assertCredited(List.of(), List.of(1, 2));
+        }
+    }
+
     @Test
     void stayKeepsEachEntityInItsOwnShard() {
         try (App app = new App(Manager.ASSENT)) {
