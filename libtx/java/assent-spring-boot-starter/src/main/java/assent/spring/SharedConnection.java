@@ -5,6 +5,7 @@ import assent.internal.backend.Errors;
 import assent.internal.drivers.Lease;
 import assent.internal.drivers.Owner;
 import assent.internal.drivers.Shards;
+import assent.internal.rules.sql.Reads;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Optional;
@@ -14,6 +15,7 @@ import org.springframework.jdbc.datasource.ConnectionHandle;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.DataSourceUtils;
 import org.springframework.transaction.TransactionStatus;
+import org.springframework.transaction.support.DefaultTransactionStatus;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
@@ -21,16 +23,17 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * The one connection that JDBC and JPA get from a {@link Route} in a scope, as under a local transaction manager. Under
  * JTA, Spring would give each its own, and choose again after a suspension, in the last flush and in the hooks.
  */
-final class SharedConnection implements ConnectionHandle, TransactionSynchronization {
+final class SharedConnection implements ConnectionHandle, Shards.User, TransactionSynchronization {
     private final Route route;
     private final Owner owner;
     private final boolean isNewTransaction;
     private final ConnectionHolder holder = new ConnectionHolder(this);
     private final RoutedUnit.Lender lender; // null without a unit
-    private final boolean isRequest;
     private final boolean mustKeepChoice;
     private Optional<String> choiceAtBegin; // in a joined request, at the begin of the method that connects
-    private TransactionStatus method; // the outermost one that has begun before a joined request connected, or null
+    private TransactionStatus method; // the outermost one that is running in a joined request, or null
+    private boolean isRequest; // until a joined request's hooks run
+    private boolean hasMethodChosen;
     private Object displaced; // the holder of an ended transaction whose hook has begun this one, or null
     private Shards own; // null while there is none, or if the unit lends its own
     private Lease lease; // of the first statement; null until the end
@@ -62,17 +65,19 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
 
     /** Notes the router's choice where a plain request would begin its transaction. */
     void enterMethod(TransactionStatus scope) {
-        if (isRequest && method == null && !hasConnected()) {
+        if (isRequest && method == null) {
             method = scope;
-            choiceAtBegin = route.findChoice();
+            choiceAtBegin = hasConnected() ? choiceAtBegin : route.findChoice();
         }
     }
 
-    /** Forgets the choice of a method that has run no statement. */
-    void leaveMethod(TransactionStatus scope) {
-        if (scope == method && !hasConnected()) {
+    /** Notes the end of a method or of the request. Forgets the choice of a method that has run no statement. */
+    void leaveMethod(DefaultTransactionStatus scope) {
+        isRequest &= !scope.isNewSynchronization();
+        if (scope == method) {
             method = null;
-            choiceAtBegin = Optional.empty();
+            hasMethodChosen = false;
+            choiceAtBegin = hasConnected() ? choiceAtBegin : Optional.empty();
         }
     }
 
@@ -155,7 +160,7 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
 
     private Shards openOwn() throws SQLException {
         if (own == null) {
-            own = new Shards(route.router(), route.manager(), route.source()::getConnection);
+            own = new Shards(route.router(), route.manager(), this);
         }
         return own;
     }
@@ -177,6 +182,27 @@ final class SharedConnection implements ConnectionHandle, TransactionSynchroniza
         } else if (own == null || connection != own.facade()) {
             DataSourceUtils.releaseConnection(connection, null);
         }
+    }
+
+    // For its own shards
+
+    @Override
+    public Connection obtain() throws SQLException {
+        return route.source().getConnection();
+    }
+
+    /** Refuses to stay in the first shard where a plain request would ask the router again. */
+    @Override
+    public void check(Shards.Shard shard, String sql) throws SQLException {
+        if (!isRequest || !mustKeepChoice || hasMethodChosen || sql.isEmpty()) {
+            return;
+        }
+        if (own.leadsElsewhere(shard, !Reads.isQuery(sql))) {
+            throw owner.gate().reject(Errors.of(Code.REFUSED, "a joined request is one transaction, and would stay in "
+                    + "the shard " + shard.choice().describe() + ", although a later method or statement has chosen "
+                    + "another. Keep the key for the whole request, or set assent.shard-change=follow"));
+        }
+        hasMethodChosen = method != null;
     }
 
     // The scope

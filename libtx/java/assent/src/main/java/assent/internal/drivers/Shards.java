@@ -69,7 +69,7 @@ public final class Shards {
         }
 
         /** May refuse a statement. {@code sql} is empty if the text follows later. */
-        default void check(Shard shard, String sql) {}
+        default void check(Shard shard, String sql) throws SQLException {}
 
         /** Returns whether the user needs {@link Shards#reading}. */
         default boolean tracksRows() {
@@ -155,6 +155,13 @@ public final class Shards {
     /** Returns whether the program has explicitly chosen another shard than this. */
     boolean hasLeft(Shard shard) {
         return router.ask().partFrom(shard.choice()) == Intent.EXPLICIT;
+    }
+
+    /** Returns whether a connection that the router gave now would have other data than this shard. */
+    public boolean leadsElsewhere(Shard shard, boolean writes) throws SQLException {
+        Choice now = router.ask();
+        return now.leaf() != null && !now.agreesWith(shard.choice()) && leavesFirstShard(now)
+                && (writes || !isCopy(now, shard));
     }
 
     /** Returns the shard that the choice leads to, and connects to it if need be. */

@@ -5,6 +5,7 @@ import static assent.tests.Stage.A;
 import static assent.tests.Stage.B;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.assertj.core.api.Assertions.catchThrowable;
 
 import assent.tests.Driver;
 import assent.tests.routing.App.Manager;
@@ -15,6 +16,8 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** The property assent.shard-change. */
 class ShardChangeTest extends RouterTestBase {
@@ -101,6 +104,37 @@ class ShardChangeTest extends RouterTestBase {
             assertThatThrownBy(() -> app.serveRequest(() -> app.run(() -> inB(() -> app.run(() -> app.credit(3))))))
                     .hasStackTraceContaining("LazyConnectionDataSourceProxy");
             assertCredited(List.of(), List.of(1, 2));
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"stay", ""})
+    void aJoinedRequestNeverStaysWhereSpringWouldChooseAgain(String change) {
+        try (App app = new App(Manager.ASSENT)) {
+            app.setProperty(PROPERTY, change);
+            app.startWithoutJpa(new LazyConnectionDataSourceProxy(shards(app)));
+            for (Runnable later : List.<Runnable>of(() -> app.run(() -> app.credit(2)), () -> app.balance(2))) {
+                Throwable failure = catchThrowable(() -> app.serveRequest(() -> {
+                    inB(() -> app.run(() -> app.credit(1)));
+                    later.run();
+                }));
+                assertCredited(List.of(), List.of());
+                assertThat(failure).hasStackTraceContaining("a joined request is one transaction");
+            }
+            app.serveRequest(() -> {
+                inB(() -> app.run(() -> app.credit(3)));
+                app.run(() -> {
+                    inB(() -> app.credit(4));
+                    app.credit(5);
+                    TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                        @Override
+                        public void beforeCommit(boolean isReadOnly) {
+                            app.run(() -> app.credit(6));
+                        }
+                    });
+                });
+            });
+            assertCredited(List.of(), List.of(3, 4, 5, 6));
         }
     }
 
