@@ -21,6 +21,7 @@ final class Jvm implements AutoCloseable {
     Jvm(String classPath, Map<String, String> environment, List<String> arguments) throws IOException {
         ProcessBuilder java = new ProcessBuilder(tool("java"), "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC",
                 "-XX:-UsePerfData", "-Xmx512m", "--enable-native-access=ALL-UNNAMED", "-Djava.io.tmpdir=" + TEMPORARY,
+                "--sun-misc-unsafe-memory-access=allow", // Artemis cannot read its pages without it.
                 "-classpath", classPath);
         System.getProperties().stringPropertyNames().stream().filter(name -> name.startsWith("javax.net.ssl."))
                 .forEach(name -> java.command().add("-D" + name + "=" + System.getProperty(name)));
