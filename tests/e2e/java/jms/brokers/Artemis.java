@@ -76,7 +76,7 @@ final class Artemis {
             case "CAREFUL" -> new AddressSettings().setAutoDeleteQueues(false)
                     .setDeadLetterAddress(SimpleString.of("ActiveMQ.DLQ"))
                     .setExpiryAddress(SimpleString.of("ActiveMQ.DLQ"));
-            default -> new AddressSettings().setMaxDeliveryAttempts(-1);
+            default -> new AddressSettings().setAutoDeleteQueues(false).setMaxDeliveryAttempts(-1);
         };
     }
 
@@ -86,9 +86,16 @@ final class Artemis {
             case "create" -> server.createQueue(queue);
             case "create-auto-delete" -> server.createQueue(queue.setAutoDelete(true));
             case "create-last-value" -> server.createQueue(queue.setLastValue(true));
+            case "delete" -> server.destroyQueue(SimpleString.of(name));
             case "deliver-scheduled" -> server.locateQueue(name).deliverScheduledMessages();
             case "exists" -> {
                 return server.locateQueue(name) != null;
+            }
+            case "is-auto-delete" -> {
+                return server.locateQueue(name).isAutoDelete();
+            }
+            case "is-exclusive" -> {
+                return server.locateQueue(name).isExclusive();
             }
             case "is-paging" -> {
                 return server.getPagingManager().getPageStore(SimpleString.of(name)).isPaging();

@@ -18,7 +18,7 @@ class EmbeddedBroker implements ArtemisConfigurationCustomizer {
     public void customize(Configuration broker) {
         // Spring Boot has made this entry for all addresses, with the dead-letter address DLQ.
         broker.getAddressSettings().get("#")
-                .setAutoDeleteQueues(false) // Otherwise a restart could delete the queue of a prepared message.
+                .setAutoDeleteQueues(false) // Assent refuses to send to a queue that deletes itself.
                 .setRedeliveryDelay(1000)
                 .setRedeliveryMultiplier(2)
                 .setMaxRedeliveryDelay(60_000)

@@ -1,6 +1,8 @@
 package assent.tests.jms;
 
 import assent.Assent;
+import assent.AssentException;
+import assent.AssentException.Code;
 import assent.Options;
 import assent.jms.AssentConnectionFactory;
 import assent.tests.Stage;
@@ -72,8 +74,13 @@ final class Application implements AutoCloseable {
                 new JdbcTemplate(database).update("INSERT INTO " + table + " VALUES (?, ?)", c.name, c.commits);
                 worked.complete(null);
             } catch (Exception | Error e) {
-                worked.completeExceptionally(new AssertionError(c + " cannot do its work", e));
                 transaction.rollback();
+                c.isRefused = e.getCause() instanceof AssentException own && own.code() == Code.REFUSED;
+                if (c.isRefused) {
+                    worked.complete(null);
+                } else {
+                    worked.completeExceptionally(new AssertionError(c + " cannot do its work", e));
+                }
                 return null;
             }
             try {

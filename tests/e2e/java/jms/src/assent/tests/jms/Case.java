@@ -27,6 +27,8 @@ final class Case {
     enum Result {
         /** Exactly once after a committed send or a rolled back receive, and otherwise never. */
         KEPT,
+        /** Assent has refused the work, and the transaction has rolled back. */
+        REFUSED,
         LOST,
         /** In the dead-letter queue, instead of their destination. */
         DEAD_LETTER,
@@ -53,6 +55,7 @@ final class Case {
     final Broker broker;
     final Observer observer;
 
+    volatile boolean isRefused;
     Destination destination;
     List<String> texts = List.of(name + ":a");
     Api api = Api.SESSION;
@@ -62,7 +65,6 @@ final class Case {
     Observer reader; // reads the result; the observer, unless a subscription needs the client id
     Action<?> beforeReceive = () -> { };
     Action<?> beforeOutcome = () -> { };
-    Action<?> beforeLateKill = () -> { };
     Action<?> beforeLastRead = () -> { };
 
     /** Other messages, which must arrive whatever the outcome. */
@@ -183,6 +185,9 @@ final class Case {
     Result judge(List<String> deadLetters) {
         if (!Collections.disjoint(early, texts)) {
             return Result.EARLY;
+        }
+        if (isRefused) {
+            return Collections.disjoint(late, texts) ? Result.REFUSED : Result.SURPLUS;
         }
         List<String> own = way.sends() == commits ? texts : List.of();
         List<String> missing = new ArrayList<>(own);

@@ -87,7 +87,7 @@ class ExampleTest {
             example.await("shipped: tea");
             example.await("dead letter: unicorn");
             example.stop();
-            assertThat(example.output()).doesNotContain("shipped: unicorn", "auto-delete-queues");
+            assertThat(example.output()).doesNotContain("shipped: unicorn");
         }
         assertThat(Stage.A.ask("SELECT count(*) FROM ordered_items")).isOne();
     }

@@ -3,6 +3,7 @@ package assent.tests.jms;
 import static assent.tests.jms.Case.Result.DEAD_LETTER;
 import static assent.tests.jms.Case.Result.KEPT;
 import static assent.tests.jms.Case.Result.LOST;
+import static assent.tests.jms.Case.Result.REFUSED;
 import static assent.tests.jms.Case.Result.SURPLUS;
 import static org.assertj.core.api.Assertions.assertThat;
 
@@ -38,19 +39,21 @@ class MatrixTest {
         return artemis().filter(round -> round.get()[1] != Moment.SWEPT);
     }
 
-    /** The guide must list each case that is not kept, under "What a broker can still lose". */
+    /** The guide must list each case that is neither kept nor refused, under "What a broker can still lose". */
     private static Case.Result expect(Case c, Settings settings, Moment moment) {
         boolean isBareArtemis = c.broker.kind == Kind.ARTEMIS && settings == Settings.DEFAULTS;
-        boolean hasClassicScheduler = c.broker.kind == Kind.CLASSIC && settings == Settings.CAREFUL;
+        boolean isRefused = switch (c.way.name()) {
+            case "send auto-created queue with a backlog",
+                    "send auto-created queue with a consumer",
+                    "send auto-created queue whose consumer leaves" -> isBareArtemis;
+            case "send scheduled and due", "send scheduled for later" -> c.broker.kind == Kind.CLASSIC;
+            case "receive non-durable subscription" -> true;
+            default -> false;
+        };
+        if (isRefused) {
+            return REFUSED;
+        }
         return switch (c.toString()) {
-            case "send auto-created queue, commit",
-                    "send auto-created queue with a consumer, commit" ->
-                    isBareArtemis && moment.restartsWhilePrepared() ? LOST : KEPT;
-            case "send auto-created queue whose consumer leaves, commit" ->
-                    isBareArtemis && (moment.restartsWhilePrepared() || moment == Moment.SWEPT) ? LOST : KEPT;
-            case "send scheduled and due, commit",
-                    "send scheduled for later, commit" ->
-                    hasClassicScheduler && moment.restartsWhilePrepared() ? LOST : KEPT;
             case "send non-persistent, commit",
                     "send non-persistent, durable subscription, commit",
                     "receive non-persistent, rollback",
@@ -58,7 +61,6 @@ class MatrixTest {
                     "send non-durable subscription, commit",
                     "send temporary queue, commit" ->
                     moment.restarts() ? LOST : KEPT;
-            case "receive non-durable subscription, rollback" -> LOST;
             case "send expires before the outcome, commit",
                     "send expires before it is read, commit",
                     "receive expires before the outcome, rollback" ->

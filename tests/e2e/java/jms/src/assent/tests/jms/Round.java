@@ -35,10 +35,6 @@ final class Round {
         boolean restarts() {
             return this != UNDISTURBED && this != SWEPT;
         }
-
-        boolean restartsWhilePrepared() {
-            return restarts() && this != ANSWER_LOST && this != ANSWERED;
-        }
     }
 
     enum Settings {
@@ -69,7 +65,7 @@ final class Round {
             setUpCases();
             try (Application application = new Application(broker, relay.url())) {
                 cases.forEach(application::begin);
-                Stage.eventually("all branches are prepared", () -> broker.countPrepared() == cases.size());
+                Stage.eventually("all branches are prepared", () -> broker.countPrepared() == countBranches());
                 for (Case c : cases) {
                     c.beforeOutcome.run();
                 }
@@ -100,8 +96,12 @@ final class Round {
         subscriber.close();
     }
 
+    private long countBranches() {
+        return cases.stream().filter(c -> !c.isRefused).count();
+    }
+
     private List<String> listCommitting() {
-        return cases.stream().filter(c -> c.commits).map(c -> c.name).toList();
+        return cases.stream().filter(c -> c.commits && !c.isRefused).map(c -> c.name).toList();
     }
 
     private void interrupt(Application application, Relay relay) throws Exception {
@@ -140,14 +140,14 @@ final class Round {
             case ANSWER_LOST -> {
                 relay.setDropping(true);
                 application.release();
-                Stage.eventually("the broker has answered", () -> relay.countDroppedAnswers() == cases.size());
-                restartAfterOutcome();
+                Stage.eventually("the broker has answered", () -> relay.countDroppedAnswers() == countBranches());
+                restart();
                 relay.setDropping(false);
                 application.awaitOutcomes();
             }
             case ANSWERED -> {
                 decide(application);
-                restartAfterOutcome();
+                restart();
             }
             default -> throw new AssertionError(moment);
         }
@@ -184,13 +184,6 @@ final class Round {
     private void restart() throws IOException {
         kill();
         start();
-    }
-
-    private void restartAfterOutcome() throws Exception {
-        for (Case c : cases) {
-            c.beforeLateKill.run();
-        }
-        restart();
     }
 
     private Map<Case, Case.Result> judge() throws Exception {

@@ -41,7 +41,9 @@ record Way(String name, boolean sends, List<Step> steps) {
         both(ways, "JMSContext", Way::useQueue, c -> c.api = Case.Api.CONTEXT);
         receive(ways, "receiveNoWait()", Way::useQueue, c -> c.api = Case.Api.NO_WAIT);
         receive(ways, "selector", Way::useQueue, Way::addBystander, Way::select);
-        both(ways, "auto-created queue", Way::useNewQueue);
+        send(ways, "queue that Assent creates", Way::useNewQueue);
+        send(ways, "queue that Assent creates, with a passing consumer", Way::useNewQueue, Way::passWhilePrepared);
+        receive(ways, "auto-created queue", Way::useNewQueue);
         both(ways, "auto-created queue with a backlog", Way::useNewQueue, Way::addBystander, Way::select);
         send(ways, "auto-created queue with a consumer", Way::useNewQueue, Case::listen);
         send(ways, "auto-created queue whose consumer leaves", Way::useNewQueue, Way::leaveWhilePrepared);
@@ -104,6 +106,10 @@ record Way(String name, boolean sends, List<Step> steps) {
 
     private static void leaveWhilePrepared(Case c) throws JMSException {
         c.beforeOutcome = c.subscriber.open(c.observer.session())::close;
+    }
+
+    private static void passWhilePrepared(Case c) {
+        c.beforeOutcome = () -> c.subscriber.open(c.observer.session()).close();
     }
 
     private static void useLastValueQueue(Case c) throws IOException, JMSException {
@@ -221,34 +227,13 @@ record Way(String name, boolean sends, List<Step> steps) {
                 assertThat(consumer.receive(Stage.PATIENCE.toMillis())).isNotNull();
             }
         };
-        // Let Classic's scheduler finish, because it delivers a message and forgets it in two steps.
-        if (c.broker.kind == Kind.CLASSIC && c.way.sends() && c.commits) {
-            c.beforeLateKill = c.beforeLastRead;
-        }
     }
 
-    /** Makes the scheduler deliver what it holds. Classic can only send copies, which include other cases' messages. */
+    /** Makes Artemis deliver what it holds. Assent refuses such a send to Classic. */
     private static void advanceSchedule(Case c) {
-        c.beforeLastRead = () -> {
-            if (c.broker.kind == Kind.ARTEMIS) {
-                c.broker.jvm.ask("deliver-scheduled " + c.name);
-                return;
-            }
-            Queue copies = c.observer.session().createQueue(c.name + ".copies");
-            Message request = c.observer.session().createMessage();
-            request.setStringProperty(ScheduledMessage.AMQ_SCHEDULER_ACTION,
-                    ScheduledMessage.AMQ_SCHEDULER_ACTION_BROWSE);
-            request.setJMSReplyTo(copies);
-            c.observer.send(c.observer.session().createTopic(ScheduledMessage.AMQ_SCHEDULER_MANAGEMENT_DESTINATION),
-                    request);
-            try (MessageConsumer consumer = c.observer.session().createConsumer(copies)) {
-                for (String text : c.observer.drain(copies, consumer)) {
-                    if (c.texts.contains(text)) {
-                        c.observer.send(c.destination, c.observer.session().createTextMessage(text));
-                    }
-                }
-            }
-        };
+        if (c.broker.kind == Kind.ARTEMIS) {
+            c.beforeLastRead = () -> c.broker.jvm.ask("deliver-scheduled " + c.name);
+        }
     }
 
     // Other messages in the destination

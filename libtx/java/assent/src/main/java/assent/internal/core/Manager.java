@@ -264,6 +264,14 @@ public final class Manager implements TransactionManager, Owners {
         return transaction != null && transaction.manager() == this ? transaction : displaced.get();
     }
 
+    /** See {@link assent.Assent#ping}. */
+    public void ping() {
+        backend.use(b -> {
+            b.ping();
+            return null;
+        });
+    }
+
     /** Registers a broker with the backend. */
     public Recovery recover(String resource, XaServer server) {
         return backend.use(b -> b.recover(resource, server));

@@ -7,6 +7,8 @@ import assent.internal.rules.Gate;
 import assent.internal.rules.Pools;
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
 import javax.sql.DataSource;
 
 /** What a branch needs from its transaction. Any thread may call these methods. */
@@ -43,6 +45,9 @@ public interface Owner {
 
     /** Returns whether the databases must refuse writes. */
     boolean isReadOnly();
+
+    /** Completes at the transaction's end, with the error unless it has committed. Callers must only observe it. */
+    CompletableFuture<Optional<AssentException>> outcome();
 
     /** Throws {@link AssentException} if the transaction takes no more work: it is halted, timed out or over. */
     void checkOpen();

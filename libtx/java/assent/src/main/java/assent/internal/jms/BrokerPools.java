@@ -23,6 +23,8 @@ public final class BrokerPools {
     private final String resource;
     private final Manager manager;
     private final Recovery recovery;
+    private final Pauses pauses;
+    private final XAConnectionFactory guarded;
     private final JmsPoolXAConnectionFactory enlisting = new JmsPoolXAConnectionFactory();
     private final JmsPoolConnectionFactory local = new JmsPoolConnectionFactory();
 
@@ -45,13 +47,13 @@ public final class BrokerPools {
                 new LocalSessions(resource, manager).wrap(ClassicFactories.allowLocalUse(ordinary))));
         this.resource = resource;
         this.manager = manager;
-        ArtemisQueues queues = new ArtemisQueues(resource);
-        RecoveryConnection server = new RecoveryConnection(resource, factory, queues);
+        RecoveryConnection server = new RecoveryConnection(resource, factory);
         this.recovery = manager.recover(resource, server);
-        SendWarnings warnings = new SendWarnings(resource, queues);
+        this.pauses = new Pauses(resource, manager);
+        this.guarded = new XaSessions(resource, recovery, server.orphans(), new Losses(resource, factory), pauses)
+                .wrap(forBranches);
         enlisting.setTransactionManager(manager);
-        enlisting.setConnectionFactory(WatchedConnection.wrapFactory(
-                new XaSessions(resource, recovery, server.orphans(), warnings).wrap(forBranches)));
+        enlisting.setConnectionFactory(WatchedConnection.wrapFactory(guarded));
     }
 
     /** Uses the factory's own credentials if both are null. */
@@ -98,6 +100,7 @@ public final class BrokerPools {
             local.stop();
         });
         closer.start();
+        pauses.close();
         recovery.close();
         try {
             closer.join(CLOSE_MS);

@@ -4,6 +4,7 @@ import assent.AssentException;
 import assent.internal.drivers.Proxies;
 import assent.internal.rules.Causes;
 import jakarta.jms.Connection;
+import jakarta.jms.Destination;
 import jakarta.jms.JMSException;
 import jakarta.jms.MessageConsumer;
 import jakarta.jms.MessageProducer;
@@ -64,12 +65,36 @@ record Invocation(Object target, Method method, Object[] arguments) implements C
         return thrown;
     }
 
+    /** Returns an interrupt as that exception, and sets the thread's interrupt again. */
+    static JMSException toJms(InterruptedException interrupt) {
+        Thread.currentThread().interrupt();
+        JMSException thrown = new JMSException("the thread was interrupted while it waited for a message");
+        thrown.initCause(interrupt);
+        return thrown;
+    }
+
     String name() {
         return method.getName();
     }
 
+    boolean sends() {
+        return name().equals("send") || name().equals("publish");
+    }
+
+    boolean receives() {
+        return name().startsWith("receive");
+    }
+
     boolean movesMessage() {
-        return name().equals("send") || name().equals("publish") || name().startsWith("receive");
+        return sends() || receives();
+    }
+
+    /** Returns the destination that the call names or sends to, or null. */
+    Destination findDestination() throws JMSException {
+        if (arguments != null && arguments[0] instanceof Destination named) {
+            return named;
+        }
+        return sends() ? ((MessageProducer) target).getDestination() : null;
     }
 
     @Override

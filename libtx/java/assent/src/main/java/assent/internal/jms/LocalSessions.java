@@ -18,15 +18,25 @@ record LocalSessions(String resource, Owners owners) {
     }
 
     private Object call(Invocation call) throws Exception {
+        if (!Session.class.isAssignableFrom(call.method().getReturnType())) {
+            return call.callAndIntercept(this::call);
+        }
+        Session session = (Session) call.call();
+        if (session instanceof XASession && call.method().getParameterCount() == 2) {
+            checkMode(session, (boolean) call.arguments()[0] ? Session.SESSION_TRANSACTED : (int) call.arguments()[1]);
+        }
+        ArtemisQueues queues = new ArtemisQueues(session);
+        return Invocation.intercept(session, inner -> callSession(queues, inner));
+    }
+
+    /** Handles the calls of a session, and of its producers and consumers. */
+    private Object callSession(ArtemisQueues queues, Invocation call) throws Exception {
         if (call.movesMessage()) {
             checkOutside();
             Runs.current().noteWork();
         }
-        Object result = call.callAndIntercept(this::call);
-        if (result instanceof XASession session && call.method().getParameterCount() == 2) {
-            checkMode(session, (boolean) call.arguments()[0] ? Session.SESSION_TRANSACTED : (int) call.arguments()[1]);
-        }
-        return result;
+        queues.ensureLasting(call.findDestination()); // A transaction may later send to a queue that this call creates.
+        return call.callAndIntercept(inner -> callSession(queues, inner));
     }
 
     private void checkOutside() throws JMSException {
@@ -34,9 +44,8 @@ record LocalSessions(String resource, Owners owners) {
         if (owner.isPresent()) {
             throw Invocation.toJms(owner.get().gate().reject(Errors.on(resource, Code.REFUSED, resource + ": this "
                     + "session was opened outside of the transaction, and would commit apart from it. Open the session "
-                    + "or JMSContext inside. Give a listener container the transaction manager, and cache no "
-                    + "sessions or consumers. A Camel route loses its messages unless you set "
-                    + "camel.component.jms.transaction-manager=#transactionManager")));
+                    + "or JMSContext inside. Give a listener container, or Camel's component, the transaction "
+                    + "manager, and cache no sessions or consumers")));
         }
     }
 

@@ -8,7 +8,6 @@ import assent.internal.xa.XaErrors;
 import jakarta.jms.JMSException;
 import jakarta.jms.XAConnection;
 import jakarta.jms.XAConnectionFactory;
-import jakarta.jms.XASession;
 import java.util.Queue;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
@@ -35,7 +34,6 @@ final class RecoveryConnection implements XaServer {
     private static final Answer NOT_YET = new Answer(LATE, "");
 
     private final XAConnectionFactory factory;
-    private final ArtemisQueues queues;
     private final ExecutorService worker;
     private final Queue<BranchId> orphans = new LinkedBlockingQueue<>(ORPHAN_LIMIT);
     private volatile Thread workerThread;
@@ -45,13 +43,11 @@ final class RecoveryConnection implements XaServer {
 
     // Only the worker uses these. They are null unless it is connected.
     private XAConnection connection;
-    private XASession session;
     private XAResource xa;
 
-    RecoveryConnection(String resource, XAConnectionFactory factory, ArtemisQueues queues) {
+    RecoveryConnection(String resource, XAConnectionFactory factory) {
         ClassLoader loader = Thread.currentThread().getContextClassLoader(); // Clients load their transports from it.
         this.factory = factory;
-        this.queues = queues;
         this.worker = Executors.newSingleThreadExecutor(task -> {
             workerThread = Daemons.create("assent-broker-" + resource, task);
             workerThread.setContextClassLoader(loader);
@@ -69,7 +65,6 @@ final class RecoveryConnection implements XaServer {
         return ask(() -> {
             String[] gids = listGids();
             rollBackOrphans();
-            queues.ask(session);
             return new Answer(XAResource.XA_OK, Identity.of(xa), gids);
         });
     }
@@ -128,8 +123,7 @@ final class RecoveryConnection implements XaServer {
         try {
             if (connection == null) {
                 connection = factory.createXAConnection();
-                session = connection.createXASession();
-                xa = session.getXAResource();
+                xa = connection.createXASession().getXAResource();
             }
             return isClosed ? SILENT : call.call();
         } catch (Exception | Error e) {
@@ -185,7 +179,6 @@ final class RecoveryConnection implements XaServer {
             System.getLogger("assent").log(System.Logger.Level.DEBUG, "cannot close a broker's connection", e);
         } finally {
             connection = null;
-            session = null;
             xa = null;
         }
     }

@@ -10,7 +10,6 @@ import assent.internal.xa.XaSession;
 import jakarta.jms.Connection;
 import jakarta.jms.ExceptionListener;
 import jakarta.jms.JMSException;
-import jakarta.jms.MessageProducer;
 import jakarta.jms.XAConnectionFactory;
 import jakarta.jms.XASession;
 import java.util.Optional;
@@ -18,9 +17,9 @@ import java.util.Queue;
 import javax.transaction.xa.XAResource;
 
 /** Stands between the XA pool and the broker's client. It names each XAResource, and keeps work inside its branch. */
-record XaSessions(String resource, Recovery recovery, Queue<BranchId> orphans, SendWarnings warnings) {
-    Object wrap(XAConnectionFactory factory) {
-        return Invocation.intercept(factory, this::callFactory, XAConnectionFactory.class);
+record XaSessions(String resource, Recovery recovery, Queue<BranchId> orphans, Losses losses, Pauses pauses) {
+    XAConnectionFactory wrap(XAConnectionFactory factory) {
+        return (XAConnectionFactory) Invocation.intercept(factory, this::callFactory, XAConnectionFactory.class);
     }
 
     private Object callFactory(Invocation call) throws Exception {
@@ -38,8 +37,9 @@ record XaSessions(String resource, Recovery recovery, Queue<BranchId> orphans, S
         Object named = Invocation.intercept(opened.getXAResource(),
                 inner -> inner.method().getDeclaringClass() == XaSession.Holder.class ? session : inner.call(),
                 XAResource.class, XaSession.Holder.class);
+        ArtemisQueues queues = new ArtemisQueues(opened);
         return Invocation.intercept(opened,
-                inner -> inner.name().equals("getXAResource") ? named : callSession(session, inner));
+                inner -> inner.name().equals("getXAResource") ? named : callSession(session, queues, call, inner));
     }
 
     /** Closes a connection, and reports that like any other loss, so that the pool and the program replace it. */
@@ -55,30 +55,42 @@ record XaSessions(String resource, Recovery recovery, Queue<BranchId> orphans, S
         }
     }
 
-    /** Handles the calls of a session, and of its producers and consumers. */
-    private Object callSession(XaSession session, Invocation call) throws Exception {
+    /**
+     * Handles the calls of a session, and of its producers and consumers.
+     *
+     * @param opening the call that has created this call's target
+     */
+    private Object callSession(XaSession session, ArtemisQueues queues, Invocation opening, Invocation call)
+            throws Exception {
         Optional<XaLink> link = session.findLink();
         boolean setsListener = call.name().equals("setMessageListener");
         try {
-            if (call.movesMessage()) {
-                Object result = link.orElseThrow(this::explainEnded).work(call);
-                if (call.target() instanceof MessageProducer producer) {
-                    warnings.check(producer, call.arguments());
-                }
-                return result;
+            if (call.receives()) {
+                return pauses.receive(link.orElseThrow(this::explainEnded), opening, call);
+            }
+            if (call.sends()) {
+                XaLink branch = link.orElseThrow(this::explainEnded);
+                return branch.work(() -> {
+                    losses.checkSend(branch.owner(), queues, call);
+                    return call.call();
+                });
             }
             if (setsListener && call.arguments()[0] != null) {
                 throw Errors.on(resource, Code.REFUSED, resource + ": a MessageListener would run outside of this "
                         + "transaction; call receive(), as Spring's DefaultMessageListenerContainer does");
             }
             if (link.isEmpty() || !link.get().isAborted()) {
-                return call.callAndIntercept(inner -> callSession(session, inner));
+                if (link.isPresent()) {
+                    losses.checkSubscription(link.get().owner(), call);
+                }
+                queues.ensureLasting(call.findDestination());
+                return call.callAndIntercept(inner -> callSession(session, queues, call, inner));
             }
             // Skip the clean-up, because another thread is closing the session.
             if (setsListener || call.name().equals("close")) {
                 return null;
             }
-            throw link.get().findHalt().orElseGet(this::explainEnded);
+            throw link.get().owner().gate().findHalt().orElseGet(this::explainEnded);
         } catch (AssentException e) {
             throw Invocation.toJms(e);
         }
