@@ -77,6 +77,15 @@ public final class AssentConnectionFactory implements ConnectionFactory, AutoClo
         return pools.createContext(user, password, sessionMode);
     }
 
+    /**
+     * Returns a factory for a listener container that keeps its consumers. Its connections are not pooled, so the
+     * container must close them. Their sessions enter the thread's transaction at a send or receive, and outlast it.
+     * The Spring Boot starter gives this factory to the application's containers.
+     */
+    public ConnectionFactory forListeners() {
+        return pools.forListeners(this);
+    }
+
     /** Closes the connections, and ends this program's recovery of the broker. Stop the listeners first. */
     @Override
     public void close() {

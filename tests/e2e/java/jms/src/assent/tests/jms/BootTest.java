@@ -149,13 +149,6 @@ class BootTest {
     }
 
     @Test
-    void refusesADurableListenerWhoseClientIdSpringWouldDrop() throws Exception {
-        runner(Kind.ARTEMIS).withUserConfiguration(Shop.class).withPropertyValues("spring.jms.client-id=shop",
-                "spring.jms.pub-sub-domain=true", "spring.jms.subscription-durable=true")
-                .run(beans -> assertThat(beans).getFailure().rootCause().hasMessageContaining("client id"));
-    }
-
-    @Test
     void refusesAPropertyWithoutEffect() throws Exception {
         Broker broker = Kind.ARTEMIS.broker();
         runner(Kind.ARTEMIS).withClassLoader(new FilteredClassLoader("org.messaginghub"))

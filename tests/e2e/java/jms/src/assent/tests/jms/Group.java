@@ -1,13 +1,31 @@
 package assent.tests.jms;
 
+import static org.assertj.core.api.Assertions.assertThat;
+
 import assent.tests.Stage;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.List;
 
 /** The stage's three coordinators. */
 final class Group {
+    private static List<Stage.Pause> pauses = List.of();
+
     private Group() {}
+
+    /** Stops the stage's coordinators until {@link #thaw}. The stage runs this JVM through timeout(1). */
+    static void freeze() {
+        pauses = ProcessHandle.current().parent().flatMap(ProcessHandle::parent).orElseThrow().children()
+                .filter(child -> child.info().command().orElse("").endsWith("/txcoordd"))
+                .map(child -> Stage.pause("" + child.pid()))
+                .toList();
+        assertThat(pauses).hasSize(3);
+    }
+
+    static void thaw() {
+        pauses.forEach(Stage.Pause::close);
+    }
 
     /** Has the stage kill coordinators, which it then starts again; see stage.c. */
     static void kill(String request) throws IOException {

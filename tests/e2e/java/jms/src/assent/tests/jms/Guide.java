@@ -51,7 +51,7 @@ final class Guide {
     }
 
     static String readSettings(Kind kind) throws IOException {
-        return findBlock("xml", kind.choose("<address-settings>", "<redeliveryPlugin"));
+        return findBlock("xml", kind.choose("<address-settings>", "<destinations>"));
     }
 
     /** Returns a broker with the guide's settings, which the tests share. It ends with this JVM. */
@@ -72,7 +72,8 @@ final class Guide {
                     .replace("<broker ", "<broker useJmx='false' start='false' dataDirectory='" + broker.folder + "' ")
                     .replace("</broker>", "<transportConnectors><transportConnector uri='" + broker.address()
                             + "'/></transportConnectors></broker>"));
-            broker.url = broker.address() + "?" + findBlock("properties", "broker-url").strip().split("\\?")[1];
+            String url = findBlock("properties", "broker-url").replaceAll("[\\s\\\\]", "");
+            broker.url = broker.address() + url.substring(url.indexOf('?'));
         }
         Path file = Files.writeString(broker.folder.resolve("broker.xml"), xml);
         broker.jvm = new Jvm(System.getenv("BROKERS_CLASS_PATH"), Map.of(), List.of(

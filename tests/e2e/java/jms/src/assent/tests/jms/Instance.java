@@ -28,7 +28,8 @@ final class Instance implements AutoCloseable {
         factory = new AssentConnectionFactory(assent, broker, kind.xaFactory(brokerUrl));
         JdbcTemplate jdbc = new JdbcTemplate(assent.dataSource(database, pool));
         JmsTemplate jms = new JmsTemplate(factory);
-        container.setConnectionFactory(factory);
+        container.setConnectionFactory(factory.forListeners());
+        container.setCacheLevel(DefaultMessageListenerContainer.CACHE_CONSUMER);
         container.setTransactionManager(new AssentTransactionManager(assent));
         container.setDestinationName(queue);
         container.setReceiveTimeout(200);

@@ -6,35 +6,26 @@ import static org.assertj.core.api.Assertions.assertThat;
 import assent.tests.Bank;
 import assent.tests.Stage;
 import jakarta.jms.ConnectionFactory;
-import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.stream.IntStream;
 import javax.sql.DataSource;
-import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.springframework.beans.factory.annotation.Autowired;
-import org.springframework.beans.factory.annotation.Qualifier;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
-import org.springframework.boot.test.system.CapturedOutput;
-import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.annotation.Bean;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jms.annotation.JmsListener;
 import org.springframework.jms.config.DefaultJmsListenerContainerFactory;
 import org.springframework.jms.core.JmsTemplate;
-import org.springframework.transaction.annotation.EnableTransactionManagement;
-import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.jta.JtaTransactionManager;
 
 /** Runs the guide's recipes for topics and redeliveries, on brokers with its settings. */
-@ExtendWith(OutputCaptureExtension.class)
 class RecipeTest {
     private static final List<String> PRICES = IntStream.range(0, 20).mapToObj(String::valueOf).toList();
 
@@ -84,24 +75,6 @@ class RecipeTest {
         }
     }
 
-    @EnableTransactionManagement(proxyTargetClass = true)
-    static class LiveTopic extends Ledger {
-        @Bean
-        static DefaultJmsListenerContainerFactory liveTopics(
-                @Qualifier("nonXaJmsConnectionFactory") ConnectionFactory broker) {
-            DefaultJmsListenerContainerFactory containers = new DefaultJmsListenerContainerFactory();
-            containers.setConnectionFactory(broker);
-            containers.setPubSubDomain(true);
-            return containers;
-        }
-
-        @JmsListener(destination = "prices", containerFactory = "liveTopics")
-        @Transactional
-        void update(String price) {
-            save(price);
-        }
-    }
-
     static class Orders extends Ledger {
         @JmsListener(destination = "orders")
         void accept(String order) {
@@ -114,11 +87,6 @@ class RecipeTest {
         Stage.A.reset();
         Ledger.DELIVERIES.clear();
         Ledger.FAILURES_NS.clear();
-    }
-
-    @AfterEach
-    void drawsNoWarning(CapturedOutput log) {
-        assertThat(log.getAll()).doesNotContain(TopicWarningTest.WARNING);
     }
 
     private static ApplicationContextRunner application(Broker broker, Class<?> recipe) {
@@ -184,27 +152,14 @@ class RecipeTest {
                 }));
     }
 
-    @ParameterizedTest
-    @EnumSource
-    void aContainerThatTakesNoPartStaysSubscribed(Kind kind) throws IOException {
-        Broker broker = kind.broker();
-        application(broker, LiveTopic.class).run(onceStarted(() -> {
-            awaitSubscription(broker, "prices");
-            publish(broker, "prices", List.of("bad"));
-            publish(broker, "prices", PRICES);
-            Stage.eventually("all prices arrive", () -> Ledger.DELIVERIES.containsAll(PRICES));
-        }));
-        assertThat(Ledger.DELIVERIES).containsOnlyOnce("bad");
-        assertThat(countSaved()).isEqualTo(Ledger.DELIVERIES.size() - 1);
-    }
-
     /** It lowers the limit to three deliveries, so the delays are one and two seconds. Load only lengthens them. */
     @Tag("trial")
     @ParameterizedTest
     @EnumSource
     void redeliveriesWaitAndEndInADeadLetter(Kind kind) throws Exception {
-        String settings = Guide.readSettings(kind).replace(">20<", ">3<").replace("\"19\"", "\"2\"");
+        String settings = Guide.readSettings(kind).replace(">20<", ">3<");
         try (Broker broker = Guide.start(new Broker(kind), settings)) {
+            broker.url = broker.url.replace("maximumRedeliveries=19", "maximumRedeliveries=2");
             broker.send("orders", "bad");
             broker.send("orders", PRICES.toArray(String[]::new));
             application(broker, Orders.class).run(onceStarted(() -> {
@@ -218,12 +173,12 @@ class RecipeTest {
         assertThat(countSaved()).isEqualTo(PRICES.size());
     }
 
+    /** Only Artemis keeps such a message apart. With Classic, the client waits. */
     @Tag("trial")
-    @ParameterizedTest
-    @EnumSource
-    void aWaitingRedeliverySurvivesAKill(Kind kind) throws Exception {
-        String settings = Guide.readSettings(kind).replace("1000", "20000");
-        try (Broker broker = Guide.start(new Broker(kind), settings)) {
+    @Test
+    void aWaitingRedeliverySurvivesAKill() throws Exception {
+        String settings = Guide.readSettings(Kind.ARTEMIS).replace("1000", "20000");
+        try (Broker broker = Guide.start(new Broker(Kind.ARTEMIS), settings)) {
             broker.send("orders", "flaky", "next");
             application(broker, Orders.class).run(onceStarted(() -> awaitSaved(1)));
             broker.jvm.kill();

@@ -9,6 +9,7 @@ import jakarta.jms.ConnectionFactory;
 import jakarta.jms.IllegalStateRuntimeException;
 import jakarta.jms.JMSContext;
 import jakarta.jms.JMSException;
+import jakarta.jms.XAConnection;
 import jakarta.jms.XAConnectionFactory;
 import java.util.List;
 import java.util.Optional;
@@ -59,7 +60,24 @@ public final class BrokerPools {
     /** Uses the factory's own credentials if both are null. */
     public Connection createConnection(String user, String password) throws JMSException {
         return RoutingConnection.wrap(checkOpen(enlisting.createConnection(user, password)), manager,
-                () -> checkOpen(local.createConnection(user, password)));
+                () -> checkOpen(local.createConnection(user, password)),
+                owner -> user == null ? ListenerSession.lend(recovery, owner) : Optional.empty());
+    }
+
+    /** Returns a factory that is like {@code pooled}, except for the connections that a container opens to keep. */
+    public ConnectionFactory forListeners(ConnectionFactory pooled) {
+        return (ConnectionFactory) Invocation.intercept(pooled, call -> {
+            boolean isKept = call.name().equals("createConnection") && call.arguments() == null
+                    && manager.findOwner().isEmpty();
+            return isKept ? openForListener() : call.call();
+        });
+    }
+
+    private Object openForListener() throws JMSException {
+        XAConnection connection = guarded.createXAConnection();
+        return Invocation.intercept(connection, call -> call.name().equals("createSession")
+                ? ListenerSession.wrap(manager, recovery, connection.createXASession())
+                : call.call(), Connection.class);
     }
 
     /** A stopped pool returns null. */

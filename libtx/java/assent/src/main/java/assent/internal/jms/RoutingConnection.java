@@ -11,6 +11,7 @@ import jakarta.jms.TransactionInProgressException;
 import java.util.Optional;
 import java.util.concurrent.Callable;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Function;
 
 /**
  * The program's connection. A session comes from the XA pool in a transaction, and from the ordinary pool otherwise.
@@ -19,17 +20,22 @@ import java.util.concurrent.locks.ReentrantLock;
 final class RoutingConnection {
     private final Owners owners;
     private final Callable<Connection> localPool;
+    private final Function<Owner, Optional<Session>> lender;
     private final ReentrantLock lock = new ReentrantLock();
     private Connection local; // null until the first session outside of a transaction
     private boolean isStarted;
 
-    private RoutingConnection(Owners owners, Callable<Connection> localPool) {
+    private RoutingConnection(
+            Owners owners, Callable<Connection> localPool, Function<Owner, Optional<Session>> lender) {
         this.owners = owners;
         this.localPool = localPool;
+        this.lender = lender;
     }
 
-    static Connection wrap(Connection enlisting, Owners owners, Callable<Connection> localPool) {
-        return (Connection) Invocation.intercept(enlisting, new RoutingConnection(owners, localPool)::call);
+    /** {@code lender} finds a session that is in the transaction already, and that the program may share. */
+    static Connection wrap(Connection enlisting, Owners owners, Callable<Connection> localPool,
+            Function<Owner, Optional<Session>> lender) {
+        return (Connection) Invocation.intercept(enlisting, new RoutingConnection(owners, localPool, lender)::call);
     }
 
     private Object call(Invocation call) throws Exception {
@@ -80,10 +86,12 @@ final class RoutingConnection {
         }
     }
 
-    private static Object enlist(Invocation call, Owner owner) throws Exception {
+    private Object enlist(Invocation call, Owner owner) throws Exception {
         try {
             owner.checkOpen();
-            return Invocation.intercept(call.call(), inner -> callEnlisted(inner, owner));
+            Optional<Session> lent = call.name().equals("createSession") ? lender.apply(owner) : Optional.empty();
+            Object session = lent.isPresent() ? lent.get() : call.call();
+            return Invocation.intercept(session, inner -> callEnlisted(inner, owner));
         } catch (JMSException | AssentException e) {
             throw Invocation.findReason(e).<Exception>map(Invocation::toJms).orElse(e);
         }
