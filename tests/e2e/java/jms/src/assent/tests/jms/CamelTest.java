@@ -1,22 +1,20 @@
 package assent.tests.jms;
 
-import static assent.tests.jms.Applications.onceStarted;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import assent.tests.Bank;
 import assent.tests.Stage;
-import java.io.IOException;
 import javax.sql.DataSource;
+import org.apache.camel.CamelContext;
 import org.apache.camel.Exchange;
 import org.apache.camel.builder.RouteBuilder;
+import org.apache.camel.component.jms.JmsComponent;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.EnumSource;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.springframework.beans.factory.BeanFactory;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
-import org.springframework.boot.test.system.CapturedOutput;
-import org.springframework.boot.test.system.OutputCaptureExtension;
 import org.springframework.context.annotation.Import;
 import org.springframework.jdbc.core.JdbcTemplate;
 
@@ -47,38 +45,36 @@ class CamelTest {
         }
     }
 
-    /** Uses those of the guide's properties that contain the text. */
-    private static ApplicationContextRunner application(Broker broker, String text) throws IOException {
+    private static ApplicationContextRunner application(Broker broker) {
         Stage.A.reset();
         return new ApplicationContextRunner().withUserConfiguration(Route.class)
                 .withPropertyValues(Applications.listProperties(broker.kind, broker.url))
                 .withPropertyValues("assent.jms=" + broker.resource, "spring.autoconfigure.exclude="
-                        + Applications.findConfiguration(broker.kind.choose(Kind.CLASSIC, Kind.ARTEMIS)).getName())
-                .withPropertyValues(Guide.findBlock("properties", "camel.").lines()
-                        .filter(line -> line.contains(text)).toArray(String[]::new));
+                        + Applications.findConfiguration(broker.kind.choose(Kind.CLASSIC, Kind.ARTEMIS)).getName());
     }
 
     @ParameterizedTest
-    @EnumSource
-    void aMessageCommitsWithItsRow(Kind kind) throws Exception {
+    @CsvSource({"ARTEMIS, connection-factory=#jmsConnectionFactory", "CLASSIC, concurrent-consumers=1",
+        "ARTEMIS, transaction-manager=#transactionManager"})
+    void aMessageCommitsWithItsRow(Kind kind, String setting) throws Exception {
         Broker broker = Guide.broker(kind);
         broker.send("orders", "first", "flaky", "last");
-        application(broker, "camel.").run(onceStarted(() -> broker.assertHolds("shipping", "first", "flaky", "last")));
+        application(broker).withPropertyValues("camel.component.jms." + setting).run(beans -> {
+            assertThat(findComponent(beans).getTransactionManager()).isNotNull();
+            broker.assertHolds("shipping", "first", "flaky", "last");
+        });
         broker.assertHolds("orders");
         assertThat(Stage.A.balance(1)).isEqualTo(Bank.OPENING_BALANCE + 3);
     }
 
     @Test
-    @ExtendWith(OutputCaptureExtension.class)
-    void withoutTheManagerTheRefusalNamesTheSetting(CapturedOutput log) throws Exception {
-        Broker broker = Guide.broker(Kind.ARTEMIS);
-        broker.send("orders", "lost");
-        application(broker, "connection-factory")
-                .withPropertyValues("camel.component.jms.expose-listener-session=true") // Older versions turn it off.
-                .run(onceStarted(() -> Stage.eventually(
-                        "the send is refused", () -> log.getAll().contains("opened outside of the transaction"))));
-        assertThat(log.getAll()).contains("camel.component.jms.transaction-manager=#transactionManager");
-        broker.assertHolds("orders");
-        broker.assertHolds("shipping");
+    void aComponentThatTakesNoPartGetsNoManager() throws Exception {
+        application(Guide.broker(Kind.ARTEMIS))
+                .withPropertyValues("camel.component.jms.connection-factory=#nonXaJmsConnectionFactory")
+                .run(beans -> assertThat(findComponent(beans).getTransactionManager()).isNull());
+    }
+
+    private static JmsComponent findComponent(BeanFactory beans) {
+        return beans.getBean(CamelContext.class).getComponent("jms", JmsComponent.class);
     }
 }
