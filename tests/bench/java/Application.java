@@ -1,3 +1,4 @@
+import jakarta.jms.JMSException;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
@@ -71,7 +72,7 @@ final class Application {
         System.exit(0);
     }
 
-    private IntConsumer handleMessages(Bank bank) {
+    private IntConsumer handleMessages(Bank bank) throws JMSException {
         JdbcTemplate template = templates.get(bank);
         if (queues == null) {
             queues = new Queues(setup);
