@@ -179,6 +179,7 @@ class RecipeTest {
     void aWaitingRedeliverySurvivesAKill() throws Exception {
         String settings = Guide.readSettings(Kind.ARTEMIS).replace("1000", "20000");
         try (Broker broker = Guide.start(new Broker(Kind.ARTEMIS), settings)) {
+            broker.url += "?consumerWindowSize=0"; // Otherwise the prefetched "next" would wait too.
             broker.send("orders", "flaky", "next");
             application(broker, Orders.class).run(onceStarted(() -> awaitSaved(1)));
             broker.jvm.kill();
