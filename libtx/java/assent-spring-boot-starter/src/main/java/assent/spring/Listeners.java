@@ -5,6 +5,7 @@ import assent.jms.AssentConnectionFactory;
 import jakarta.jms.ConnectionFactory;
 import java.util.Objects;
 import java.util.stream.Stream;
+import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.context.SmartLifecycle;
 import org.springframework.jms.config.JmsListenerEndpointRegistry;
@@ -70,7 +71,8 @@ record Listeners(ConfigurableListableBeanFactory beans) implements SmartLifecycl
      */
     private boolean isOutside(DefaultMessageListenerContainer container) {
         return container.getConnectionFactory().getClass().getName().startsWith("org.apache.activemq.")
-                || listCreated(ConnectionFactory.class).noneMatch(AssentConnectionFactory.class::isInstance)
+                || listCreated(ConnectionFactory.class).map(AopProxyUtils::ultimateTargetClass)
+                        .noneMatch(AssentConnectionFactory.class::equals)
                 || container.isPubSubDomain() && !container.isSubscriptionDurable();
     }
 
