@@ -6,10 +6,12 @@ import static org.junit.jupiter.api.Named.named;
 
 import assent.Assent;
 import assent.tests.Stage;
+import jakarta.persistence.CacheStoreMode;
 import jakarta.persistence.LockModeType;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
+import org.hibernate.CacheMode;
 import org.hibernate.SessionFactory;
 import org.hibernate.Version;
 import org.hibernate.jpa.HibernateHints;
@@ -41,15 +43,29 @@ class ServiceCacheTest {
     Stream<Named<Runnable>> changes() {
         Stream<Named<Runnable>> all = Stream.of(
                 named("update", () -> app.note().amount += 100),
+                named("update that only gets", () -> update(CacheMode.GET)),
+                named("update that ignores the cache", () -> update(CacheMode.IGNORE)),
+                named("update that bypasses the cache", () -> {
+                    app.entities.setProperty("jakarta.persistence.cache.storeMode", CacheStoreMode.BYPASS);
+                    app.note().amount += 100;
+                }),
                 named("delete", () -> app.entities.remove(app.entities.getReference(Note.class, 1L))),
                 named("collection", () -> app.note().tags.add("new")),
                 named("bulk", () -> app.entities.createQuery("UPDATE Note SET amount = 100").executeUpdate()),
                 named("native",
                         () -> app.entities.createNativeQuery("UPDATE orm_notes SET amount = 100").executeUpdate()),
+                named("native that names a cached table", () -> app.entities
+                        .createNativeQuery("UPDATE orm_notes SET amount = 100")
+                        .setHint(HibernateHints.HINT_NATIVE_SPACES, "orm_notes").executeUpdate()),
                 named("stateless", () -> app.factory.unwrap(SessionFactory.class)
                         .inStatelessSession(session -> session.delete(session.get(Note.class, 1L)))));
         // Hibernate 6's stateless sessions ignore the cache, also in a local transaction.
         return all.filter(way -> !way.getName().equals("stateless") || !Version.getVersionString().startsWith("6"));
+    }
+
+    private void update(CacheMode mode) {
+        app.session().setCacheMode(mode);
+        app.note().amount += 100;
     }
 
     @ParameterizedTest
