@@ -26,7 +26,6 @@ import java.util.concurrent.atomic.AtomicReference;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.factory.annotation.Qualifier;
 import org.springframework.boot.autoconfigure.AutoConfigurations;
@@ -166,14 +165,30 @@ class StartupTest {
                 .isEqualTo(1));
     }
 
-    @ParameterizedTest
-    @CsvSource({"orders, so it takes part", "assent, is no DataSource", "transactionManager, own transaction manager"})
-    void refusesANameThatCannotStayOutside(String name, String reason) {
-        try (Assent assent = Assent.open()) {
-            assertRefused(runner.withBean("assent", Assent.class, () -> assent)
-                    .withBean("orders", DataSource.class, () -> assent.dataSource("bank_a", Stage.A.pool()))
-                    .withPropertyValues("assent.outside=" + name), reason);
+    static class Audited {
+        @Bean
+        DataSource orders(Assent assent) {
+            return assent.dataSource("bank_a", Stage.A.pool());
         }
+
+        @Bean
+        JdbcTemplate audit(DataSource orders) {
+            return new JdbcTemplate(orders);
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"orders", "audit"})
+    void refusesANameThatCannotStayOutside(String name) {
+        assertRefused(runner.withUserConfiguration(Audited.class).withPropertyValues("assent.outside=" + name),
+                "\"orders\" takes part");
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"mailer", "transactionManager"})
+    void acceptsANameThatChangesNothing(String name) {
+        runner.withUserConfiguration(Audited.class).withBean("mailer", Object.class)
+                .withPropertyValues("assent.outside=" + name).run(context -> assertThat(context).hasNotFailed());
     }
 
     @Test
