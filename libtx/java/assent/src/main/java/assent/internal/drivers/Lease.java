@@ -2,6 +2,7 @@ package assent.internal.drivers;
 
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.sql.Statement;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
@@ -20,6 +21,7 @@ public final class Lease {
     private boolean isDisplaced; // a later lease has set the session up for itself
     private boolean isUndone; // an earlier lease has cleaned the session up
     private boolean hadAutoCommit;
+    private boolean hasForbiddenWrites;
     private int ownIsolation = Connection.TRANSACTION_NONE;
 
     private Lease(Connection connection, ConnectionHandle handle) {
@@ -121,6 +123,31 @@ public final class Lease {
         connection.setAutoCommit(false);
     }
 
+    /** Makes the server enforce the transaction of {@link #beginReading}. Call it before the first statement. */
+    public void forbidWrites() throws SQLException {
+        String command = switch (connection.getMetaData().getDatabaseProductName()) {
+            case "PostgreSQL" -> "SET TRANSACTION READ ONLY";
+            case "MySQL", "MariaDB" -> "START TRANSACTION READ ONLY";
+            default -> null;
+        };
+        if (command != null) {
+            try (Statement statement = connection.createStatement()) {
+                statement.execute(command);
+            }
+            hasForbiddenWrites = true;
+        }
+    }
+
+    /** Returns whether the server refuses writes. The driver's flag does not count, because a driver may ignore it. */
+    public boolean refusesWrites() {
+        try {
+            return hasForbiddenWrites || Profile.of(connection, false).isReadOnly();
+        } catch (SQLException e) {
+            System.getLogger("assent").log(System.Logger.Level.DEBUG, "cannot ask whether a server is read-only", e);
+            return false;
+        }
+    }
+
     /** Ends the lease, and undoes {@link #beginReading}. Call it before the connection returns to its source. */
     public void finish() throws SQLException {
         if (handle != null) {
@@ -130,6 +157,10 @@ public final class Lease {
                 handle.branch.discard(); // Discard it, because the later clean-up may restore this set-up.
             });
             all.remove(this);
+        }
+        if (hasForbiddenWrites) {
+            hasForbiddenWrites = false;
+            connection.rollback(); // MariaDB would stay read-only after an implicit commit.
         }
         if (hadAutoCommit) {
             hadAutoCommit = false;

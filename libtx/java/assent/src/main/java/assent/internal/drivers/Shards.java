@@ -58,7 +58,7 @@ public final class Shards {
         }
 
         /** Precedes the first statement on a connection. */
-        default void noteOpened(Shard shard) {}
+        default void noteOpened(Shard shard) throws SQLException {}
 
         /** Precedes the work in another shard than the latest. */
         default void noteMove(Shard shard) {}

@@ -104,6 +104,46 @@ class TenantTest {
 
     @ParameterizedTest
     @EnumSource
+    void aReadOnlyTransactionMayCallAFunctionThatOnlyReadsOnAPoolThatIsNotWrapped(Driver kind) {
+        Bank bank = kind.bank();
+        try (App app = new App(Manager.ASSENT)) {
+            startWithDatabases(app, app.pool(bank, 1));
+            bank.execute(kind.choose(
+                    "CREATE FUNCTION credited() RETURNS int LANGUAGE sql AS '" + CREDIT + " RETURNING id'",
+                    "CREATE FUNCTION credited() RETURNS int DETERMINISTIC BEGIN " + CREDIT + "; RETURN 1; END"),
+                    "GRANT EXECUTE ON FUNCTION credited TO " + kind.choose("app", "app@'127.0.0.1'"));
+            app.run(template -> template.setReadOnly(true), () -> {
+                app.entities.createNativeQuery("SELECT balance FROM accounts WHERE id = 1").getSingleResult();
+                assertThat(app.entities.createNativeQuery("SELECT reverse('ab')").getSingleResult()).isEqualTo("ba");
+            });
+            assertThatThrownBy(() -> app.run(template -> template.setReadOnly(true),
+                    () -> app.entities.createNativeQuery("SELECT credited()").getResultList()))
+                    .message().containsPattern("(?i)read.only transaction");
+            assertThat(bank.balance(1)).isEqualTo(OPENING_BALANCE);
+            app.entities.createNativeQuery("SELECT credited()").getResultList();
+            assertThat(bank.balance(1)).as("the connection is writable again").isNotEqualTo(OPENING_BALANCE);
+        } finally {
+            bank.execute("DROP FUNCTION IF EXISTS credited");
+        }
+    }
+
+    @Test
+    void anyTransactionMayCallAFunctionOnAPoolWhoseServerRefusesWrites() {
+        try (App app = new App(Manager.ASSENT)) {
+            HikariDataSource replica = app.pool(B, 1);
+            try (Connection only = replica.getConnection(); Statement statement = only.createStatement()) {
+                statement.execute("SET default_transaction_read_only = on");
+            } catch (SQLException e) {
+                throw new AssertionError(e);
+            }
+            startWithDatabases(app, replica);
+            app.run(() -> assertThat(app.entities.createNativeQuery("SELECT reverse('ab')").getSingleResult())
+                    .isEqualTo("ba"));
+        }
+    }
+
+    @ParameterizedTest
+    @EnumSource
     void eachTenantHasADatabase(Manager manager) {
         try (App app = new App(manager)) {
             startWithDatabases(app, app.open(B));

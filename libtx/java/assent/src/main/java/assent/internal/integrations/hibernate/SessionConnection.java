@@ -283,7 +283,7 @@ public final class SessionConnection implements SessionEventListener {
         ending.close();
     }
 
-    void noteOpened(Shard shard) {
+    void noteOpened(Shard shard) throws SQLException {
         Lease lease = shard.lease();
         boolean isFurther = shards.first().orElseThrow() != shard;
         first = first == null ? lease : first;
@@ -295,6 +295,9 @@ public final class SessionConnection implements SessionEventListener {
         if (sourcing.isRouted()) {
             opened.add(shard);
             claim(shard.choice(), isFurther);
+        }
+        if (owner.isReadOnly() && mustNotWrite(lease)) {
+            lease.forbidWrites();
         }
         lease.occupy(session.getTenantIdentifierValue(), this::giveWay);
         pin(mustHold());
@@ -337,11 +340,16 @@ public final class SessionConnection implements SessionEventListener {
         if (sourcing.tenants().exist() && !sql.isEmpty() && !Reads.isQuery(sql)) {
             checkTenant();
         }
-        if (lease.resource().isEmpty() && Reads.mayWrite(sql) && !sourcing.mayBypass()) {
+        if (mustNotWrite(lease) && Reads.mayWrite(sql) && !(Reads.isQuery(sql) && lease.refusesWrites())) {
             throw refuse("a Hibernate session has got a connection that does not come from Assent, so a write, a "
                     + "procedure or a function would commit by itself. Wrap the pool of every tenant or shard with "
                     + "assent.dataSource()");
         }
+    }
+
+    /** Returns whether a write would commit by itself, although the program has not left the pool outside. */
+    private boolean mustNotWrite(Lease lease) {
+        return lease.resource().isEmpty() && !sourcing.mayBypass();
     }
 
     // The connection

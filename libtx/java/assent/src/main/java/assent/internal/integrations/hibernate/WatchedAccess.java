@@ -57,7 +57,7 @@ final class WatchedAccess implements JdbcConnectionAccess, Shards.User {
     }
 
     @Override
-    public void noteOpened(Shard shard) {
+    public void noteOpened(Shard shard) throws SQLException {
         state.noteOpened(shard);
     }
 
