@@ -1,15 +1,18 @@
 package assent.spring;
 
 import java.util.Arrays;
-import java.util.Collection;
 import java.util.Iterator;
+import java.util.List;
 import java.util.Map;
-import java.util.Objects;
+import java.util.function.BiFunction;
 import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
+import org.hibernate.CacheMode;
 import org.hibernate.HibernateException;
+import org.hibernate.Session;
 import org.hibernate.collection.spi.PersistentCollection;
 import org.hibernate.engine.spi.CollectionEntry;
+import org.hibernate.engine.spi.CollectionKey;
 import org.hibernate.engine.spi.EntityEntry;
 import org.hibernate.engine.spi.PersistenceContext;
 import org.hibernate.engine.spi.Status;
@@ -24,7 +27,7 @@ final class Changes {
     /**
      * A change to an entity or collection.
      *
-     * @param isSaved asks the database whether the old value is gone, as after a save in another session
+     * @param isSaved asks the database whether it has the new value, as after a save in another session
      */
     record Change(String name, BooleanSupplier isSaved) {}
 
@@ -35,7 +38,8 @@ final class Changes {
         Stream<Change> entities = Arrays.stream(context.reentrantSafeEntityEntries())
                 .flatMap(entity -> findInEntity(entity.getKey(), entity.getValue(), session));
         Map<PersistentCollection<?>, CollectionEntry> collections = context.getCollectionEntries();
-        return collections == null ? entities : Stream.concat(entities, collections.entrySet().stream()
+        // Walk a copy, because a comparison may load further collections.
+        return collections == null ? entities : Stream.concat(entities, List.copyOf(collections.entrySet()).stream()
                 .flatMap(collection -> findInCollection(collection.getKey(), collection.getValue(), session)));
     }
 
@@ -54,45 +58,54 @@ final class Changes {
         }
         Type[] types = persister.getPropertyTypes();
         return dirty == null ? Stream.empty() : Arrays.stream(dirty)
-                .filter(i -> !isStoredAlike(types[i], values[i], loaded[i], session))
-                .mapToObj(i -> new Change(entry.getEntityName(), () -> isReplaced(entity, entry, i, session)));
+                .filter(i -> !new Values(session, false).areAlike(types[i], values[i], loaded[i]))
+                .mapToObj(i -> new Change(entry.getEntityName(), () -> isSaved(session, entry, types[i], values[i],
+                        loaded[i], (_, copy) -> persister.getValue(copy, i))));
     }
 
-    private static boolean isReplaced(Object entity, EntityEntry entry, int property, EventSource session) {
-        EntityPersister persister = entry.getPersister();
-        Object[] row = session.getPersistenceContextInternal().getDatabaseSnapshot(entry.getId(), persister);
-        if (row == null) {
-            return true;
-        }
-        int[] replaced = persister.findModified(row, entry.getLoadedState(), entity, session);
-        return replaced != null && Arrays.stream(replaced).anyMatch(i -> i == property);
-    }
-
-    /** Compares the values for the database, because a converted class without equals() always looks dirty. */
-    private static boolean isStoredAlike(Type type, Object one, Object other, EventSource session) {
-        try {
-            return !type.isCollectionType()
-                    && Objects.deepEquals(type.disassemble(one, session, null), type.disassemble(other, session, null));
-        } catch (HibernateException | UnsupportedOperationException e) {
-            return false; // It is a large object, or an entity that is not saved yet.
-        }
-    }
-
+    @SuppressWarnings("removal") // getCollectionType()
     private static Stream<Change> findInCollection(
             PersistentCollection<?> collection, CollectionEntry entry, EventSource session) {
         CollectionPersister persister = entry.getLoadedPersister();
-        return collection.isDirty() && persister != null && !onlyMirrors(collection, persister, session)
-                ? Stream.of(new Change(persister.getRole(), () -> isResized(entry, session)))
-                : Stream.empty();
+        if (persister == null) {
+            return Stream.empty();
+        }
+        Object loaded = entry.getSnapshot();
+        boolean isKnown = collection.wasInitialized() && loaded != null;
+        Type type = persister.getCollectionType();
+        // An element that changes in place does not mark its collection as dirty.
+        boolean mayDiffer = collection.isDirty() || isKnown && !collection.equalsSnapshot(persister);
+        if (!mayDiffer || onlyMirrors(collection, persister, session)
+                || isKnown && new Values(session, false).areAlike(type, collection.getValue(), loaded)) {
+            return Stream.empty();
+        }
+        EntityEntry owner = session.getPersistenceContextInternal().getEntry(collection.getOwner());
+        CollectionKey key = new CollectionKey(persister, entry.getLoadedKey());
+        return Stream.of(new Change(persister.getRole(), () -> isKnown && owner != null
+                && isSaved(session, owner, type, collection.getValue(), loaded, (reader, _) ->
+                        reader.getPersistenceContextInternal().getCollection(key).getValue())));
     }
 
-    private static boolean isResized(CollectionEntry entry, EventSource session) {
-        int stored = entry.getLoadedPersister().getSize(entry.getLoadedKey(), session);
-        return switch (entry.getSnapshot()) {
-            case Collection<?> loaded -> loaded.size() != stored;
-            case Map<?, ?> loaded -> loaded.size() != stored;
-            case null, default -> false;
-        };
+    /**
+     * Returns whether the database has this value, or the entity is deleted. It loads a copy of the entity in a session
+     * of its own.
+     *
+     * @param property takes that session and the copy, and returns the stored value
+     */
+    private static boolean isSaved(EventSource session, EntityEntry entity, Type type, Object value, Object loaded,
+            BiFunction<EventSource, Object, Object> property) {
+        try (Session own = session.sessionWithOptions().connection().openSession()) {
+            own.setCacheMode(CacheMode.IGNORE);
+            EventSource reader = own.unwrap(EventSource.class);
+            Object copy = reader.immediateLoad(entity.getEntityName(), entity.getId());
+            if (copy == null) {
+                return true;
+            }
+            Object stored = property.apply(reader, copy);
+            Values exact = new Values(session, false);
+            return exact.areAlike(type, value, stored)
+                    || new Values(session, true).areAlike(type, value, stored) && !exact.areAlike(type, loaded, stored);
+        }
     }
 
     /** Returns whether a flush would write nothing, because the elements own the association and are all saved. */
