@@ -30,10 +30,11 @@ final class SpringContainer implements Container {
     }
 
     @Override
-    public void noteUse(Object session) {
+    public void noteUse(Object session, boolean isAskedToJoin) {
         if (session instanceof EventSource stateful && stateful.getHibernateFlushMode() != FlushMode.MANUAL) {
-            RequestFlush.find(assent).filter(request -> !request.isInWriter() && shares(session))
-                    .ifPresent(request -> request.holdBack(stateful));
+            // Spring asks the session of open-in-view to join, but not one that it has opened for the transaction.
+            RequestFlush.find(assent).filter(_ -> shares(session))
+                    .ifPresent(request -> request.noteUse(stateful, isAskedToJoin));
         }
     }
 }

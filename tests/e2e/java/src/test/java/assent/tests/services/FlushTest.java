@@ -6,12 +6,14 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import assent.tests.Stage;
 import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
 import jakarta.persistence.PersistenceContext;
 import java.util.List;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.orm.jpa.support.OpenEntityManagerInViewFilter;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.support.TransactionSynchronization;
@@ -117,9 +119,10 @@ class FlushTest extends Scene {
     @ValueSource(booleans = {true, false})
     void writableMethodsAndTheirHooksStoreTheirChanges(boolean hasView) {
         List<Runnable> handlers = List.of(() -> {
-            debit();
+            Account account = entities.find(Account.class, 1);
+            account.balance -= 10;
             query();
-            write(() -> {});
+            write(() -> entities.merge(account));
         }, () -> write(() -> read(this::debit)), () -> {
             read(this::query);
             write(() -> {
@@ -127,21 +130,80 @@ class FlushTest extends Scene {
                 debit();
                 assertThat(query()).isEqualTo(before - 10);
             });
-        }, () -> write(() -> {
-            Account account = entities.find(Account.class, 1);
-            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
-                @Override
-                public void beforeCommit(boolean isReadOnly) {
-                    account.balance -= 10;
-                }
-            });
-        }));
+        }, () -> write(this::debitInHook), () -> {
+            write(this::debitInHook);
+            write(this::query);
+        });
         int count = 0;
         for (Runnable handler : handlers) {
             handle(hasView, handler);
             order(() -> post("/handler"));
             expectTransfers(++count);
         }
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void aLaterMethodStoresEarlierEntitiesOnlyInAView(boolean hasView) {
+        int count = 0;
+        for (Runnable handler : laterWrites()) {
+            handle(hasView, handler);
+            post("/handler");
+            assertThat(Stage.A.settledBalance(1)).isEqualTo(OPENING_BALANCE - (hasView ? 10 : 0));
+            Stage.reset();
+            order(() -> post("/handler"));
+            assertThat(Stage.A.settledBalance(1)).as("handler %d", ++count)
+                    .isEqualTo(OPENING_BALANCE - (hasView ? 10 : 0));
+            Stage.reset();
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void aViewKeepsItsEntitiesIfAFilterHasUsedTheUnitBefore(boolean isViewAFilter) {
+        OpenEntityManagerInViewFilter view = new OpenEntityManagerInViewFilter() {
+            @Override
+            protected EntityManagerFactory lookupEntityManagerFactory() {
+                return entities.getEntityManagerFactory();
+            }
+        };
+        int count = 0;
+        for (Runnable handler : laterWrites()) {
+            handle(true, handler);
+            stock.back = (request, response, chain) -> {
+                read(this::query);
+                if (isViewAFilter) {
+                    view.doFilter(request, response, (_, _) -> handler.run());
+                } else {
+                    chain.doFilter(request, response);
+                }
+            };
+            order(() -> post("/handler"));
+            expectTransfers(++count);
+        }
+    }
+
+    private List<Runnable> laterWrites() {
+        return List.of(() -> {
+            debit();
+            write(() -> {});
+        }, () -> {
+            read(this::debit);
+            write(this::query);
+        }, () -> {
+            Account account = new TransactionTemplate(manager).execute(status -> entities.find(Account.class, 1));
+            write(() -> account.balance -= 10);
+        });
+    }
+
+    @Test
+    void refusesAnEarlierChangeIfAHookMayNeedItsEntity() {
+        handle(false, () -> {
+            write(this::debitInHook);
+            debit();
+            write(this::query);
+        });
+        expectRefusal("/handler", 500, "outside of a writable @Transactional method");
     }
 
     /** A filter has no open-in-view. */
@@ -155,6 +217,16 @@ class FlushTest extends Scene {
 
     private void debit() {
         entities.find(Account.class, 1).balance -= 10;
+    }
+
+    private void debitInHook() {
+        Account account = entities.find(Account.class, 1);
+        TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+            @Override
+            public void beforeCommit(boolean isReadOnly) {
+                account.balance -= 10;
+            }
+        });
     }
 
     private long query() {

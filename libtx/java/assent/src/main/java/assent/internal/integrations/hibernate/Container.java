@@ -11,6 +11,10 @@ public interface Container {
     /** Returns whether the session is the one that the framework shares among all code on this thread. */
     boolean shares(Object session);
 
-    /** Precedes each operation of a session. */
-    void noteUse(Object session);
+    /**
+     * Precedes each operation of a session.
+     *
+     * @param isAskedToJoin the session has joined the thread's transaction on request, and not only by being opened
+     */
+    void noteUse(Object session, boolean isAskedToJoin);
 }

@@ -85,7 +85,7 @@ final class SessionCoordinator extends JtaTransactionCoordinatorImpl {
     public void pulse() {
         if (outside != null) {
             watchBegin();
-            unit.container().noteUse(session);
+            unit.container().noteUse(session, isAskedToJoin);
         }
         if (isApart()) {
             holdConnection();
