@@ -116,13 +116,20 @@ public final class AssentInterceptor implements ClientHttpRequestInterceptor {
         return send(call, resolved, body, execution);
     }
 
-    /** Refuses a request of a client that cannot take part, if it may write to a service during a transaction. */
+    /**
+     * Refuses a request of a client that cannot take part, if it may write to a service during a transaction. A strict
+     * interceptor refuses it on any thread, because it cannot see the transaction of another one.
+     */
     void checkOtherClient(String client, HttpMethod method, URI url, Map<String, Object> attributes) {
         AssentTransaction transaction = findTransaction(attributes);
-        if (transaction == null || attributes.get(TRANSACTION) == OUTSIDE || READS.contains(method)) {
+        if (transaction == null && !isStrict || attributes.get(TRANSACTION) == OUTSIDE || READS.contains(method)) {
             return;
         }
         Optional<String> service = services.find(services.resolve(url));
+        if (service.isPresent() && transaction == null) {
+            throw new IllegalStateException(service.get() + ": a request of " + client + " would commit by itself; use "
+                    + "RestClient, or give it the attributes AssentInterceptor.outside()");
+        }
         if (service.isPresent()) {
             throw ((ServiceCall) transaction.call(service.get())).refuse("a request of " + client + " would commit "
                     + "by itself; use RestClient, or give it the attributes AssentInterceptor.outside()");

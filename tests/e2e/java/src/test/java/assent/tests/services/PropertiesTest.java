@@ -27,6 +27,7 @@ import org.springframework.web.client.RestClient;
 import org.springframework.web.client.RestTemplate;
 import org.springframework.web.reactive.function.client.WebClient;
 import reactor.core.publisher.Mono;
+import reactor.core.scheduler.Schedulers;
 
 /** The auto-configuration, and the manual. */
 class PropertiesTest extends Scene {
@@ -80,6 +81,24 @@ class PropertiesTest extends Scene {
             assertThat(order(assent, () -> send(web.post().uri("/reserve").attributes(AssentInterceptor.outside()))))
                     .isEqualTo(200);
         });
+    }
+
+    @Test
+    void strictCallsRefuseAWebClientsWriteOnAnotherThread() {
+        runner.withPropertyValues("assent.services.stock=" + url, DONT_FOLLOW, "assent.strict-calls=true")
+                .run(context -> {
+                    WebClient web = context.getBean(WebClient.Builder.class).baseUrl(url).build();
+                    Mono<?> later = web.post().uri("/reserve").retrieve().toBodilessEntity()
+                            .subscribeOn(Schedulers.boundedElastic());
+                    assertThatIllegalStateException()
+                            .isThrownBy(() -> order(context.getBean(Assent.class), later::block))
+                            .withMessageContaining("would commit by itself");
+                    expectTransfers(0);
+
+                    assertThat(send(web.get().uri("/missing"))).isEqualTo(404);
+                    assertThat(send(web.post().uri(url + "-other"))).isEqualTo(404);
+                    assertThat(send(web.post().uri("/reserve").attributes(AssentInterceptor.outside()))).isEqualTo(200);
+                });
     }
 
     private static int send(WebClient.RequestHeadersSpec<?> request) {
