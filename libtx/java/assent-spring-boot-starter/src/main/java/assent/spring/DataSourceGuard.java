@@ -1,9 +1,8 @@
 package assent.spring;
 
-import assent.AssentException.Code;
-import assent.internal.backend.Errors;
 import assent.internal.core.Manager;
 import assent.internal.drivers.EnlistingDataSource;
+import assent.internal.rules.Obstacle;
 import jakarta.transaction.TransactionManager;
 import java.sql.SQLException;
 import java.util.ArrayList;
@@ -62,7 +61,7 @@ final class DataSourceGuard {
     void checkBeforeCommit() {
         for (Object key : TransactionSynchronizationManager.getResourceMap().keySet()) {
             if (key instanceof DataSource dataSource && !SharedConnection.isIdle(dataSource) && !accepts(dataSource)) {
-                throw Errors.of(Code.REFUSED, "the transaction has used " + describe(dataSource) + ", which takes no "
+                throw Obstacle.refuseSetup("the transaction has used " + describe(dataSource) + ", which takes no "
                         + "part in it, so writes there may be committed already. " + REMEDY);
             }
         }

@@ -2,15 +2,16 @@ package assent.spring;
 
 import assent.AssentException;
 import assent.internal.core.Manager;
+import assent.internal.jms.Delivery;
 import assent.internal.patches.Patches;
 import assent.internal.rules.Causes;
+import assent.internal.rules.Obstacle;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.MessageListener;
 import jakarta.jms.Session;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.locks.LockSupport;
-import org.apache.commons.logging.LogFactory;
+import java.util.ArrayList;
+import java.util.List;
 import org.springframework.jms.listener.AbstractPollingMessageListenerContainer;
 import org.springframework.jms.listener.DefaultMessageListenerContainer;
 import org.springframework.jms.listener.SessionAwareMessageListener;
@@ -24,8 +25,6 @@ import org.springframework.util.ReflectionUtils;
  * The container would commit a session that it keeps before its transaction manager.
  */
 final class OutsideListener implements SessionAwareMessageListener<Message> {
-    private static final long RECHECK_NS = TimeUnit.SECONDS.toNanos(1);
-
     private final DefaultMessageListenerContainer container;
     private final Object listener;
     private final TransactionDefinition definition;
@@ -49,15 +48,24 @@ final class OutsideListener implements SessionAwareMessageListener<Message> {
         container.setTransactionManager(null);
     }
 
+    /** Keeps the message during an obstacle, because each return to the broker uses one of its deliveries. */
     @Override
     public void onMessage(Message message, Session session) throws JMSException {
+        Delivery delivery = Delivery.of(message);
+        List<Obstacle> obstacles = new ArrayList<>();
+        Obstacle.watch(obstacles::add);
         try {
             transact(message, session);
-        } catch (RuntimeException e) {
-            if (Causes.of(e).stream().anyMatch(cause -> cause instanceof AssentException own && own.isRetryable())) {
-                awaitLeader();
+        } catch (JMSException | RuntimeException e) {
+            if (Causes.of(e).stream().anyMatch(c -> c instanceof AssentException own && Delivery.mayLackLeader(own))) {
+                obstacles.add(Obstacle.ofLeader(client::ping));
             }
+            String name = "The JMS listener of " + message.getJMSDestination();
+            obstacles.stream().filter(obstacle -> !delivery.hasCaused(obstacle)).findFirst()
+                    .ifPresent(obstacle -> obstacle.await(name, delivery.count(), container::isRunning));
             throw e;
+        } finally {
+            Obstacle.watch(null);
         }
     }
 
@@ -75,20 +83,5 @@ final class OutsideListener implements SessionAwareMessageListener<Message> {
             throw e;
         }
         transactions.commit(status);
-    }
-
-    /** Keeps the message while no leader answers, because each return to the broker uses one of its deliveries. */
-    private void awaitLeader() {
-        for (boolean isFirst = true; container.isRunning(); isFirst = false) {
-            try {
-                client.ping();
-                return;
-            } catch (AssentException e) {
-                if (isFirst) {
-                    LogFactory.getLog(OutsideListener.class).warn("A JMS listener pauses: " + e.getMessage());
-                }
-                LockSupport.parkNanos(RECHECK_NS);
-            }
-        }
     }
 }

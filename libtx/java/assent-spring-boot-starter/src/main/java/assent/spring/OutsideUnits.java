@@ -1,7 +1,6 @@
 package assent.spring;
 
-import assent.AssentException.Code;
-import assent.internal.backend.Errors;
+import assent.internal.rules.Obstacle;
 import java.util.Set;
 import org.hibernate.FlushMode;
 import org.hibernate.event.spi.EventSource;
@@ -28,11 +27,11 @@ final class OutsideUnits {
             String unit = ((EntityManagerFactoryInfo) factory).getPersistenceUnitName();
             String fact = "persistence unit \"" + unit + "\" takes no part in the transaction, so ";
             if (session.getActionQueue().hasAnyQueuedActions()) {
-                throw Errors.of(Code.REFUSED, "the " + fact + "its changes would never be flushed. " + REMEDY);
+                throw Obstacle.refuseSetup("the " + fact + "its changes would never be flushed. " + REMEDY);
             }
             if (!isReadOnly && session.getHibernateFlushMode() != FlushMode.MANUAL && !inView.contains(holder)) {
                 Changes.find(session).filter(change -> !change.isSaved().getAsBoolean()).findFirst().ifPresent(lost -> {
-                    throw Errors.of(Code.REFUSED, "the " + fact + "a change to " + lost.name() + " would be lost. "
+                    throw Obstacle.refuseSetup("the " + fact + "a change to " + lost.name() + " would be lost. "
                             + REMEDY + ", or detach the entity if you save it later");
                 });
             }

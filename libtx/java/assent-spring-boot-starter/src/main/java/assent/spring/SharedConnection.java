@@ -5,6 +5,7 @@ import assent.internal.backend.Errors;
 import assent.internal.drivers.Lease;
 import assent.internal.drivers.Owner;
 import assent.internal.drivers.Shards;
+import assent.internal.rules.Obstacle;
 import assent.internal.rules.sql.Reads;
 import java.sql.Connection;
 import java.sql.SQLException;
@@ -273,7 +274,7 @@ final class SharedConnection implements ConnectionHandle, Shards.User, Transacti
     private void checkChoice() {
         String used = lease == null ? null : lease.resource().orElse(null);
         if (mustKeepChoice && used != null && !choiceAtBegin.orElse(used).equals(used)) {
-            owner.gate().forbidCommit(Errors.of(Code.REFUSED, "a router chose " + choiceAtBegin.get() + " when the "
+            owner.gate().forbidCommit(Obstacle.refuseSetup("a router chose " + choiceAtBegin.get() + " when the "
                     + "transaction began, which Spring's own managers would use, and " + used + " at its first "
                     + "statement. Keep the choice until the transaction has ended. If the first statement should "
                     + "decide, put a LazyConnectionDataSourceProxy around the router, or set "

@@ -4,19 +4,25 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import assent.tests.Bank;
 import assent.tests.Stage;
+import jakarta.jms.ConnectionFactory;
+import java.util.List;
 import javax.sql.DataSource;
 import org.apache.camel.CamelContext;
 import org.apache.camel.Exchange;
+import org.apache.camel.ProducerTemplate;
 import org.apache.camel.builder.RouteBuilder;
 import org.apache.camel.component.jms.JmsComponent;
+import org.apache.camel.component.jms.JmsConsumer;
+import org.apache.camel.component.jms.JmsEndpoint;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
-import org.springframework.beans.factory.BeanFactory;
+import org.junit.jupiter.params.provider.EnumSource;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 import org.springframework.context.annotation.Import;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jms.listener.DefaultMessageListenerContainer;
 
 /** Runs the guide's route. */
 class CamelTest {
@@ -55,15 +61,36 @@ class CamelTest {
 
     @ParameterizedTest
     @CsvSource({"ARTEMIS, connection-factory=#jmsConnectionFactory", "CLASSIC, concurrent-consumers=1",
-        "ARTEMIS, transaction-manager=#transactionManager"})
-    void aMessageCommitsWithItsRow(Kind kind, String setting) throws Exception {
+        "ARTEMIS, transaction-manager=#transactionManager",
+        "ARTEMIS, username=" + Kind.USER + " password=" + Kind.PASSWORD})
+    void aMessageCommitsWithItsRow(Kind kind, String settings) throws Exception {
         Broker broker = Guide.broker(kind);
         broker.send("orders", "first", "flaky", "last");
-        application(broker).withPropertyValues("camel.component.jms." + setting).run(beans -> {
-            assertThat(findComponent(beans).getTransactionManager()).isNotNull();
+        application(broker).withPropertyValues(settings.replaceAll("\\S+", "camel.component.jms.$0").split(" "))
+                .run(beans -> broker.assertHolds("shipping", "first", "flaky", "last"));
+        broker.assertHolds("orders");
+        assertThat(Stage.A.balance(1)).isEqualTo(Bank.OPENING_BALANCE + 3);
+    }
+
+    @ParameterizedTest
+    @EnumSource
+    void theApplicationsOwnComponentKeepsItsSubscriptionAndItsMessages(Kind kind) throws Exception {
+        Broker broker = Guide.broker(kind);
+        String topic = Broker.newName("prices");
+        application(broker).run(beans -> {
+            CamelContext camel = beans.getBean(CamelContext.class);
+            camel.addComponent("own", JmsComponent.jmsComponent(beans.getBean(ConnectionFactory.class)));
+            Route guide = beans.getBean(Route.class);
+            RouteBuilder.addRoutes(camel,
+                    routes -> routes.from("own:topic:" + topic).routeId(topic).process(guide::save).to("own:shipping"));
+            DefaultMessageListenerContainer container = (DefaultMessageListenerContainer)
+                    ((JmsConsumer) camel.getRoute(topic).getConsumer()).getListenerContainer();
+            Stage.eventually("the route has subscribed", container::isRegisteredWithDestination);
+            try (ProducerTemplate producer = camel.createProducerTemplate()) {
+                List.of("first", "flaky", "last").forEach(text -> producer.sendBody("own:topic:" + topic, text));
+            }
             broker.assertHolds("shipping", "first", "flaky", "last");
         });
-        broker.assertHolds("orders");
         assertThat(Stage.A.balance(1)).isEqualTo(Bank.OPENING_BALANCE + 3);
     }
 
@@ -71,10 +98,7 @@ class CamelTest {
     void aComponentThatTakesNoPartGetsNoManager() throws Exception {
         application(Guide.broker(Kind.ARTEMIS))
                 .withPropertyValues("camel.component.jms.connection-factory=#nonXaJmsConnectionFactory")
-                .run(beans -> assertThat(findComponent(beans).getTransactionManager()).isNull());
-    }
-
-    private static JmsComponent findComponent(BeanFactory beans) {
-        return beans.getBean(CamelContext.class).getComponent("jms", JmsComponent.class);
+                .run(beans -> assertThat(beans.getBean(CamelContext.class).getEndpoint("jms:orders", JmsEndpoint.class)
+                        .getTransactionManager()).isNull());
     }
 }

@@ -9,11 +9,13 @@ import assent.LockMode;
 import assent.jms.AssentConnectionFactory;
 import assent.spring.AssentTransactionManager;
 import assent.tests.Stage;
+import com.zaxxer.hikari.HikariDataSource;
 import jakarta.jms.ConnectionFactory;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.MessageListener;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Consumer;
@@ -24,6 +26,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.EnumSource;
+import org.springframework.aop.framework.ProxyFactory;
+import org.springframework.aop.target.SingletonTargetSource;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.boot.test.context.FilteredClassLoader;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
@@ -250,21 +254,106 @@ class ListenerTest {
                 }));
     }
 
+    /** The coordinators answer only after the first delivery, so the refusal comes at that one's prepare. */
     @Test
+    @SuppressWarnings("try")
     void keepsItsConsumerWhileItsKeyIsRefused() throws Exception {
         Broker broker = Kind.ARTEMIS.broker();
-        listen(broker).withPropertyValues("assent.identity=" + Stage.variable("CLIENT_KEY")).run(onceStarted(() -> {
-            TransactionTemplate template = new TransactionTemplate(beans.getBean(AssentTransactionManager.class));
-            Stage.eventually("the key is refused",
-                    () -> catchThrowable(() -> template.executeWithoutResult(status -> send(out, "probe"))) != null);
-            container().setExceptionListener(failures::add);
-            awaitSubscription();
-            broker.send(queue, "order");
-            Thread.sleep(3000); // Let further receives pass.
-        }));
-        assertThat(failures).isEmpty();
-        assertThat(deliveries).isEmpty();
+        broker.send(queue, "order");
+        CompletableFuture<Void> refused = new CompletableFuture<>();
+        work = text -> refused.join();
+        listen(Applications.withoutAssentJms(broker.kind, broker.url), queue).withBean(ConnectionFactory.class, () -> {
+            Assent assent = beans.getBean(Assent.class);
+            assent.lock(name, LockMode.SHARED, Stage.PATIENCE).close(); // Open the client's session first.
+            Group.freeze();
+            return new AssentConnectionFactory(assent, broker.resource, Hook.wrap(broker, (any, call) -> call.call()));
+        }).withPropertyValues("assent.identity=" + Stage.variable("CLIENT_KEY"),
+                "spring.jms.listener.auto-startup=false")
+                .run(onceStarted(() -> {
+                    try (AutoCloseable frozen = Group::thaw) {
+                        container().setExceptionListener(failures::add);
+                        container().start();
+                        Stage.eventually("the message is delivered", () -> !deliveries.isEmpty());
+                    }
+                    TransactionTemplate probe = new TransactionTemplate(beans.getBean(AssentTransactionManager.class));
+                    Stage.eventually("the key is refused",
+                            () -> catchThrowable(() -> probe.executeWithoutResult(status -> send(out, "x"))) != null);
+                    refused.complete(null);
+                    Thread.sleep(4000); // Let further receives pass.
+                    assertThat(failures).isEmpty();
+                }));
+        assertThat(deliveries).hasSize(1);
         broker.assertHolds(queue, "order");
+    }
+
+    /** Only a restart can mend this setup, or here the test. The message would be dead after three deliveries. */
+    @ParameterizedTest
+    @CsvSource({"true, unwrapped", "false, unwrapped", "true, unknown", "false, unknown"})
+    void aRefusedSetupSparesTheMessage(boolean takesPart, String fault) throws Exception {
+        Broker broker = Kind.ARTEMIS.broker();
+        try (HikariDataSource other = Stage.M.pool()) {
+            work = text -> {
+                new JdbcTemplate(fault.equals("unknown") ? beans.getBean(Assent.class).dataSource(name, other) : other)
+                        .update("UPDATE accounts SET balance = balance WHERE id = 1");
+            };
+            listen(application(broker, broker.url, takesPart), queue).run(onceStarted(() -> {
+                broker.send(queue, "order");
+                Stage.eventually("the message is delivered", () -> !deliveries.isEmpty());
+                Thread.sleep(3000); // Let further receives pass.
+                assertThat(deliveries).hasSize(1);
+                work = text -> { };
+                awaitRow("order");
+            }));
+        }
+    }
+
+    @ParameterizedTest
+    @CsvSource({"true", "false"})
+    @SuppressWarnings("try")
+    void waitsForTheAgentOfARemoteStatement(boolean takesPart) throws Exception {
+        Broker broker = Kind.ARTEMIS.broker();
+        work = text -> beans.getBean(Assent.class).transaction().execute("bank_m", "SELECT 2");
+        listen(application(broker, broker.url, takesPart), queue).run(onceStarted(() -> {
+            try (AutoCloseable drained = () -> Stage.txadmin("resource", "resume", "bank_m")) {
+                Stage.txadmin("resource", "drain", "bank_m");
+                broker.send(queue, "order");
+                Stage.eventually("the message is delivered", () -> !deliveries.isEmpty());
+                Thread.sleep(3000); // Let further receives pass.
+                assertThat(deliveries).hasSize(1);
+            }
+            awaitRow("order");
+        }));
+    }
+
+    @Test
+    void aRefusalThatTheListenerSurvivesIsNoPause() throws Exception {
+        work = text -> {
+            TransactionTemplate fresh = new TransactionTemplate(beans.getBean(AssentTransactionManager.class));
+            fresh.setPropagationBehavior(TransactionDefinition.PROPAGATION_REQUIRES_NEW);
+            assertThat(catchThrowable(() -> fresh.executeWithoutResult(
+                    status -> beans.getBean(Assent.class).transaction().execute(name, "SELECT 2")))).isNotNull();
+        };
+        listen(Kind.ARTEMIS.broker()).run(onceStarted(() -> {
+            send(queue, "first");
+            send(queue, "second");
+            awaitRow("second");
+        }));
+    }
+
+    /** The container must take the message in the transaction, or a crash after the commit would repeat it. */
+    @Test
+    void aListenerOnAProxyOfTheFactoryStaysInItsTransaction() throws Exception {
+        Broker broker = Kind.ARTEMIS.broker();
+        broker.send(queue, "order");
+        listen(Applications.withoutAssentJms(broker.kind, broker.url), queue)
+                .withBean(ConnectionFactory.class, () -> ProxyFactory.getProxy(ConnectionFactory.class,
+                        new SingletonTargetSource(new AssentConnectionFactory(
+                                beans.getBean(Assent.class), broker.resource, Hook.wrap(broker, (method, call) -> {
+                                    deliveries.add(method);
+                                    return call.call();
+                                })))))
+                .run(onceStarted(() -> awaitRow("order")));
+        assertThat(deliveries).contains("prepare");
     }
 
     @Test

@@ -3,8 +3,8 @@ package assent.internal.core;
 import assent.AssentException;
 import assent.AssentException.Code;
 import assent.Call;
-import assent.internal.backend.Errors;
 import assent.internal.backend.HookCall;
+import assent.internal.rules.Obstacle;
 
 /** Reports a call's errors to its transaction. */
 public final class ServiceCall implements HookCall {
@@ -40,7 +40,7 @@ public final class ServiceCall implements HookCall {
 
     /** Gives the call up unsent, and returns the error. That forbids the commit, because the call's work is missing. */
     public AssentException refuse(String why) {
-        AssentException refusal = participants.gate().reject(Errors.of(Code.REFUSED, service + ": " + why));
+        AssentException refusal = participants.gate().reject(Obstacle.refuseSetup(service + ": " + why));
         call.fail(why, false);
         return refusal;
     }

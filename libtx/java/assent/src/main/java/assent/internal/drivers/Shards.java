@@ -6,6 +6,7 @@ import assent.internal.backend.Errors;
 import assent.internal.drivers.Profile.Access;
 import assent.internal.drivers.Router.Choice;
 import assent.internal.drivers.Router.Intent;
+import assent.internal.rules.Obstacle;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;
@@ -181,11 +182,11 @@ public final class Shards {
             return reader;
         }
         if (intent == Intent.EXPLICIT && !owners.shardRule().follows() && leavesFirstShard(now)) {
-            throw refuse("the transaction began in the shard " + first.choice().describe() + ", and the router's key "
-                    + "now leads to " + now.describe() + ". Set assent.shard-change=stay to keep each transaction in "
-                    + "its first shard, as Spring does, or assent.shard-change=follow if you intend this. If you "
-                    + "create the AssentTransactionManager yourself, call its setShardChange(). Without Spring, open a "
-                    + "session for each shard");
+            throw owner.gate().reject(Obstacle.refuseSetup("the transaction began in the shard "
+                    + first.choice().describe() + ", and the router's key now leads to " + now.describe()
+                    + ". Set assent.shard-change=stay to keep each transaction in its first shard, as Spring does, or "
+                    + "assent.shard-change=follow if you intend this. If you create the AssentTransactionManager "
+                    + "yourself, call its setShardChange(). Without Spring, open a session for each shard"));
         }
         Optional<String> unclear = explainUnclear(intent, now);
         if (unclear.isPresent()) {

@@ -4,6 +4,7 @@ import assent.AssentException;
 import assent.internal.backend.Recovery;
 import assent.internal.core.Manager;
 import assent.internal.drivers.Owner;
+import assent.internal.rules.Obstacle;
 import jakarta.jms.JMSException;
 import jakarta.jms.MessageConsumer;
 import jakarta.jms.MessageProducer;
@@ -12,7 +13,6 @@ import jakarta.jms.Session;
 import jakarta.jms.XASession;
 import jakarta.transaction.RollbackException;
 import jakarta.transaction.SystemException;
-import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.IdentityHashMap;
@@ -25,7 +25,6 @@ import java.util.Set;
  * receive. So its consumer keeps its subscription, its message groups and its delay between redeliveries.
  */
 final class ListenerSession {
-    private static final Duration RECHECK = Duration.ofSeconds(1);
     private static final ThreadLocal<ListenerSession> LATEST = new ThreadLocal<>();
 
     private final Manager manager;
@@ -75,7 +74,7 @@ final class ListenerSession {
 
     private static Object idle() throws JMSException {
         try {
-            Thread.sleep(RECHECK);
+            Thread.sleep(Obstacle.RECHECK);
             return null;
         } catch (InterruptedException e) {
             throw Invocation.toJms(e);

@@ -4,6 +4,7 @@ import assent.AssentException.Code;
 import assent.internal.backend.Errors;
 import assent.internal.drivers.Owner;
 import assent.internal.drivers.Owners;
+import assent.internal.rules.Obstacle;
 import assent.internal.rules.Runs;
 import jakarta.jms.ConnectionFactory;
 import jakarta.jms.JMSException;
@@ -42,7 +43,7 @@ record LocalSessions(String resource, Owners owners) {
     private void checkOutside() throws JMSException {
         Optional<? extends Owner> owner = owners.findOwner();
         if (owner.isPresent()) {
-            throw Invocation.toJms(owner.get().gate().reject(Errors.on(resource, Code.REFUSED, resource + ": this "
+            throw Invocation.toJms(owner.get().gate().reject(Obstacle.refuseSetup(resource + ": this "
                     + "session was opened outside of the transaction, and would commit apart from it. Open the session "
                     + "or JMSContext inside. Give a listener container, or Camel's component, the transaction "
                     + "manager, and cache no sessions or consumers")));

@@ -3,6 +3,7 @@ package assent.internal.jms;
 import assent.AssentException.Code;
 import assent.internal.backend.Errors;
 import assent.internal.drivers.Owner;
+import assent.internal.rules.Obstacle;
 import jakarta.jms.Destination;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
@@ -26,10 +27,11 @@ record Losses(String resource, XAConnectionFactory factory) {
         Destination destination = send.findDestination();
         if (!queues.ensureLasting(destination)) {
             Queue queue = (Queue) destination;
-            Pauses.noteRefusal(queue.getQueueName(), () -> isLasting(queue));
-            refuse(owner, "Artemis deletes the queue \"" + queue.getQueueName() + "\" when it is empty, and would lose "
-                    + "a prepared message with it. Set auto-delete-queues to false for its address. Then empty the "
-                    + "queue and delete it once, because it keeps its old setting");
+            String name = queue.getQueueName();
+            new Obstacle("the queue \"" + name + "\" no longer deletes itself", () -> isLasting(queue), name).report();
+            refuse(owner, "Artemis deletes the queue \"" + name + "\" when it is empty, and would lose a prepared "
+                    + "message with it. Set auto-delete-queues to false for its address. Then empty the queue and "
+                    + "delete it once, because it keeps its old setting");
         }
         if (send.target().getClass().getPackageName().equals("org.apache.activemq")) {
             checkSchedule(owner, (Message) send.arguments()[send.arguments()[0] instanceof Message ? 0 : 1]);
@@ -58,8 +60,8 @@ record Losses(String resource, XAConnectionFactory factory) {
         if (NON_DURABLE.contains(call.name()) && call.arguments()[0] instanceof Topic topic
                 && !(topic instanceof TemporaryTopic) && !topic.getTopicName().contains("::")) {
             refuse(owner, "this subscription of the topic \"" + topic.getTopicName() + "\" would end with the "
-                    + "transaction, and miss the messages until the next one. Make it durable, or make the listener "
-                    + "container a bean of Spring Boot, which then keeps its consumer");
+                    + "transaction, and miss the messages until the next one. Make it durable, or give the listener "
+                    + "container the factory AssentConnectionFactory.forListeners() and the level CACHE_CONSUMER");
         }
     }
 

@@ -4,6 +4,7 @@ import assent.AssentException.Code;
 import assent.internal.backend.Errors;
 import assent.internal.backend.Recovery;
 import assent.internal.drivers.Owner;
+import assent.internal.rules.Obstacle;
 import java.time.Duration;
 import java.util.Optional;
 import java.util.Queue;
@@ -42,7 +43,7 @@ public final class XaSession {
         if (resource instanceof Holder holder) {
             return holder.xaSession();
         }
-        throw Errors.of(Code.REFUSED, "Assent cannot enlist the XAResource " + resource.getClass().getName()
+        throw Obstacle.refuseSetup("Assent cannot enlist the XAResource " + resource.getClass().getName()
                 + ", because nobody could recover it after a crash. For JMS, use an AssentConnectionFactory in place "
                 + "of your pool. For PostgreSQL, MySQL and MariaDB, use Assent.dataSource(). For another resource, "
                 + "write an outbox row in the transaction");
@@ -51,6 +52,8 @@ public final class XaSession {
     /** Reserves the session for a new branch, or throws why it cannot have one. */
     public synchronized XaLink reserve(Owner owner, Duration timeout) {
         recovery.findRefusal().ifPresent(refusal -> {
+            new Obstacle("this is mended: " + refusal.getMessage(), () -> recovery.findRefusal().isEmpty(), null)
+                    .report();
             throw refusal;
         });
         if (link != null) {

@@ -11,6 +11,7 @@ import assent.internal.drivers.Router.Choice;
 import assent.internal.drivers.Shards;
 import assent.internal.drivers.Shards.Shard;
 import assent.internal.drivers.SqlCall;
+import assent.internal.rules.Obstacle;
 import assent.internal.rules.sql.Reads;
 import java.lang.reflect.Proxy;
 import java.sql.Connection;
@@ -341,9 +342,11 @@ public final class SessionConnection implements SessionEventListener {
             checkTenant();
         }
         if (mustNotWrite(lease) && Reads.mayWrite(sql) && !(Reads.isQuery(sql) && lease.refusesWrites())) {
-            throw refuse("a Hibernate session has got a connection that does not come from Assent, so a write, a "
+            String reason = "a Hibernate session has got a connection that does not come from Assent, so a write, a "
                     + "procedure or a function would commit by itself. Wrap the pool of every tenant or shard with "
-                    + "assent.dataSource()");
+                    + "assent.dataSource()";
+            Obstacle.reportSetup(reason);
+            throw refuse(reason);
         }
     }
 
