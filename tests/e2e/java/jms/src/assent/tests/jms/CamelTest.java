@@ -62,12 +62,12 @@ class CamelTest {
     @ParameterizedTest
     @CsvSource({"ARTEMIS, connection-factory=#jmsConnectionFactory", "CLASSIC, concurrent-consumers=1",
         "ARTEMIS, transaction-manager=#transactionManager",
-        "ARTEMIS, username=" + Kind.USER + " password=" + Kind.PASSWORD})
+        "ARTEMIS, connection-factory=#jmsConnectionFactory username=" + Kind.USER + " password=" + Kind.PASSWORD})
     void aMessageCommitsWithItsRow(Kind kind, String settings) throws Exception {
         Broker broker = Guide.broker(kind);
         broker.send("orders", "first", "flaky", "last");
         application(broker).withPropertyValues(settings.replaceAll("\\S+", "camel.component.jms.$0").split(" "))
-                .run(beans -> broker.assertHolds("shipping", "first", "flaky", "last"));
+                .run(Applications.onceStarted(() -> broker.assertHolds("shipping", "first", "flaky", "last")));
         broker.assertHolds("orders");
         assertThat(Stage.A.balance(1)).isEqualTo(Bank.OPENING_BALANCE + 3);
     }
