@@ -137,6 +137,7 @@ static void assert_each_need_fails(void)
             fail_msg("need %zu: %s", i, e.msg);
     }
     assert_int_equal(tx_lock_acquire(client, "a name", TX_LOCK_EXCLUSIVE, 0, &held, &e), TX_EUNREACHABLE);
+    assert_int_equal(tx_lock_acquire(client, "a name", TX_LOCK_EXCLUSIVE, 0, &held, NULL), TX_EUNREACHABLE);
     assert_int_equal(count_prepares_in_b(), prepares);
     assert_int_equal(kit_receipts(&kit, "row"), 0);
 }
