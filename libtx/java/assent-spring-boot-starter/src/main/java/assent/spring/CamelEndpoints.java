@@ -6,9 +6,9 @@ import org.apache.camel.Endpoint;
 import org.apache.camel.component.jms.JmsConfiguration;
 import org.apache.camel.component.jms.JmsEndpoint;
 import org.apache.camel.spi.EndpointStrategy;
+import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.beans.DirectFieldAccessor;
 import org.springframework.beans.factory.BeanFactory;
-import org.springframework.jms.connection.UserCredentialsConnectionFactoryAdapter;
 import org.springframework.jms.listener.DefaultMessageListenerContainer;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.jta.JtaTransactionManager;
@@ -18,6 +18,8 @@ import org.springframework.transaction.jta.JtaTransactionManager;
  * transaction manager, Camel would acknowledge each message before its transaction begins.
  */
 record CamelEndpoints(BeanFactory beans) implements EndpointStrategy {
+    private static final String TARGET = "targetConnectionFactory";
+
     @Override
     public Endpoint registerEndpoint(String uri, Endpoint endpoint) {
         if (endpoint instanceof JmsEndpoint jms) {
@@ -51,10 +53,12 @@ record CamelEndpoints(BeanFactory beans) implements EndpointStrategy {
         }
     }
 
-    /** Camel wraps the factory of an endpoint that has its own user name. */
+    /** Looks behind proxies and Spring's adapters. Camel itself wraps the factory of an endpoint with a user name. */
     private static boolean takesPart(Object factory) {
-        return factory instanceof UserCredentialsConnectionFactoryAdapter
-                ? takesPart(new DirectFieldAccessor(factory).getPropertyValue("targetConnectionFactory"))
-                : factory instanceof AssentConnectionFactory;
+        if (factory == null || AopProxyUtils.ultimateTargetClass(factory) == AssentConnectionFactory.class) {
+            return factory != null;
+        }
+        DirectFieldAccessor fields = new DirectFieldAccessor(factory);
+        return fields.isReadableProperty(TARGET) && takesPart(fields.getPropertyValue(TARGET));
     }
 }

@@ -62,7 +62,7 @@ final class OutsideListener implements SessionAwareMessageListener<Message> {
             }
             String name = "The JMS listener of " + message.getJMSDestination();
             obstacles.stream().filter(obstacle -> !delivery.hasCaused(obstacle)).findFirst()
-                    .ifPresent(obstacle -> obstacle.await(name, delivery.count(), container::isRunning));
+                    .ifPresent(obstacle -> delivery.pause(name, obstacle, container::isRunning));
             throw e;
         } finally {
             Obstacle.watch(null);

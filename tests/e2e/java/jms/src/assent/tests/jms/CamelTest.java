@@ -18,6 +18,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.EnumSource;
+import org.springframework.aop.framework.ProxyFactory;
+import org.springframework.aop.target.SingletonTargetSource;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 import org.springframework.context.annotation.Import;
@@ -92,6 +94,16 @@ class CamelTest {
             broker.assertHolds("shipping", "first", "flaky", "last");
         });
         assertThat(Stage.A.balance(1)).isEqualTo(Bank.OPENING_BALANCE + 3);
+    }
+
+    @Test
+    void aProxyOfTheFactoryGetsTheManager() throws Exception {
+        application(Guide.broker(Kind.ARTEMIS)).run(beans -> {
+            CamelContext camel = beans.getBean(CamelContext.class);
+            camel.addComponent("own", JmsComponent.jmsComponent(ProxyFactory.getProxy(
+                    ConnectionFactory.class, new SingletonTargetSource(beans.getBean(ConnectionFactory.class)))));
+            assertThat(camel.getEndpoint("own:orders", JmsEndpoint.class).getTransactionManager()).isNotNull();
+        });
     }
 
     @Test

@@ -42,6 +42,7 @@ import org.springframework.transaction.support.TransactionTemplate;
 /** Listeners keep their consumers, and pause instead of using up a message's deliveries. */
 class ListenerTest {
     private static final List<String> TEXTS = IntStream.range(0, 50).mapToObj(String::valueOf).toList();
+    private static final String TOUCH = "UPDATE accounts SET balance = balance + 1 WHERE id = 2";
 
     private final String name = Broker.newName("listened");
     private final String queue = "poison." + name; // Artemis gives up after three deliveries.
@@ -288,19 +289,13 @@ class ListenerTest {
 
     /** Only a restart can mend this setup, or here the test. The message would be dead after three deliveries. */
     @ParameterizedTest
-    @CsvSource({"true, unwrapped", "false, unwrapped", "true, unknown", "false, unknown"})
-    void aRefusedSetupSparesTheMessage(boolean takesPart, String fault) throws Exception {
+    @CsvSource({"true", "false"})
+    void aRefusedSetupSparesTheMessage(boolean takesPart) throws Exception {
         Broker broker = Kind.ARTEMIS.broker();
-        try (HikariDataSource other = Stage.M.pool()) {
-            work = text -> {
-                new JdbcTemplate(fault.equals("unknown") ? beans.getBean(Assent.class).dataSource(name, other) : other)
-                        .update("UPDATE accounts SET balance = balance WHERE id = 1");
-            };
+        try (HikariDataSource unwrapped = Stage.M.pool()) {
+            work = text -> new JdbcTemplate(unwrapped).update(TOUCH);
             listen(application(broker, broker.url, takesPart), queue).run(onceStarted(() -> {
-                broker.send(queue, "order");
-                Stage.eventually("the message is delivered", () -> !deliveries.isEmpty());
-                Thread.sleep(3000); // Let further receives pass.
-                assertThat(deliveries).hasSize(1);
+                assertOneDelivery(broker);
                 work = text -> { };
                 awaitRow("order");
             }));
@@ -308,21 +303,29 @@ class ListenerTest {
     }
 
     @ParameterizedTest
-    @CsvSource({"true", "false"})
+    @CsvSource({"true, true", "true, false", "false, true", "false, false"})
     @SuppressWarnings("try")
-    void waitsForTheAgentOfARemoteStatement(boolean takesPart) throws Exception {
+    void waitsForADrainedDatabase(boolean takesPart, boolean isRemote) throws Exception {
         Broker broker = Kind.ARTEMIS.broker();
-        work = text -> beans.getBean(Assent.class).transaction().execute("bank_m", "SELECT 2");
-        listen(application(broker, broker.url, takesPart), queue).run(onceStarted(() -> {
-            try (AutoCloseable drained = () -> Stage.txadmin("resource", "resume", "bank_m")) {
-                Stage.txadmin("resource", "drain", "bank_m");
-                broker.send(queue, "order");
-                Stage.eventually("the message is delivered", () -> !deliveries.isEmpty());
-                Thread.sleep(3000); // Let further receives pass.
-                assertThat(deliveries).hasSize(1);
-            }
-            awaitRow("order");
-        }));
+        try (HikariDataSource pool = Stage.M.pool()) {
+            listen(application(broker, broker.url, takesPart), queue).run(onceStarted(() -> {
+                Assent assent = beans.getBean(Assent.class);
+                JdbcTemplate direct = new JdbcTemplate(assent.dataSource("bank_m", pool));
+                work = isRemote ? text -> assent.transaction().execute("bank_m", TOUCH) : text -> direct.update(TOUCH);
+                try (AutoCloseable drained = () -> Stage.txadmin("resource", "resume", "bank_m")) {
+                    Stage.txadmin("resource", "drain", "bank_m");
+                    assertOneDelivery(broker);
+                }
+                awaitRow("order");
+            }));
+        }
+    }
+
+    private void assertOneDelivery(Broker broker) throws Exception {
+        broker.send(queue, "order");
+        Stage.eventually("the message is delivered", () -> !deliveries.isEmpty());
+        Thread.sleep(3000); // Let further receives pass.
+        assertThat(deliveries).hasSize(1);
     }
 
     @Test

@@ -6,7 +6,9 @@ import assent.internal.backend.Errors;
 import assent.internal.backend.Txn;
 import assent.internal.rules.Obstacle;
 import java.util.List;
+import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.Callable;
 
 /** Finds the {@link Obstacle} behind an error of the backend. */
 final class Obstacles {
@@ -17,30 +19,45 @@ final class Obstacles {
     /** Reports a remote statement that no agent has accepted. */
     static void noteStatement(SharedBackend backend, String resource, AssentException error) {
         if (WITHOUT_AGENT.contains(error.code())) {
-            new Obstacle("this is mended: " + error.getMessage(), () -> isServed(backend, resource), null).report();
+            report(error, () -> probe(backend, resource).isEmpty());
         }
     }
 
-    /** Any other error also proves that an agent answers, because not every resource takes this statement. */
-    private static boolean isServed(SharedBackend shared, String resource) {
+    /** Reports a commit that Assent itself has refused, because of one of the transaction's databases. */
+    static void noteCommit(SharedBackend backend, Set<String> databases, AssentException error) {
+        String resource = error.resource().orElse("");
+        if (!Obstacle.isWatched() || error.code() != Code.ROLLED_BACK || error.sqlState().isPresent()
+                || error.vendorCode() != 0 || !databases.contains(resource)) {
+            return;
+        }
+        if (!isInService(backend, resource)) {
+            report(error, () -> isInService(backend, resource));
+        } else if (!error.isRetryable()) {
+            Obstacle.reportSetup(error.getMessage());
+        }
+    }
+
+    private static void report(AssentException error, Callable<Boolean> isGone) {
+        new Obstacle("this is mended: " + error.getMessage(), isGone, null).report();
+    }
+
+    /** Returns false for a resource that is drained or unknown. A lasting refusal concerns only statements. */
+    private static boolean isInService(SharedBackend backend, String resource) {
+        return probe(backend, resource).filter(AssentException::isRetryable).isEmpty();
+    }
+
+    /** Returns why no agent accepts a statement. Other errors do not count, because not every resource takes SQL. */
+    private static Optional<AssentException> probe(SharedBackend shared, String resource) {
         return shared.use(backend -> {
             Txn probe = backend.begin(backend.transactionTimeout());
             try {
                 probe.execute(resource, "SELECT 1", List.of(), false);
-                return true;
+                return Optional.empty();
             } catch (AssentException e) {
-                return !WITHOUT_AGENT.contains(e.code());
+                return Optional.of(e).filter(error -> WITHOUT_AGENT.contains(error.code()));
             } finally {
                 probe.rollback(Errors.of(Code.ROLLED_BACK, "the probe is over"));
             }
         });
-    }
-
-    /** Reports a commit that Assent itself has refused for good, because of a database that it blames. */
-    static void noteCommit(Set<String> databases, AssentException error) {
-        if (error.code() == Code.ROLLED_BACK && !error.isRetryable() && error.sqlState().isEmpty()
-                && error.vendorCode() == 0 && error.resource().filter(databases::contains).isPresent()) {
-            Obstacle.reportSetup(error.getMessage());
-        }
     }
 }

@@ -192,7 +192,7 @@ public final class Shards {
         if (unclear.isPresent()) {
             doubt = unclear.get();
             if (writes) {
-                throw refuse(doubt);
+                throw owner.gate().reject(Obstacle.refuseSetup(doubt));
             }
             intent = Intent.NONE;
         }

@@ -4,7 +4,6 @@ import assent.AssentException;
 import assent.internal.backend.Recovery;
 import assent.internal.core.Manager;
 import assent.internal.drivers.Owner;
-import assent.internal.rules.Obstacle;
 import jakarta.jms.JMSException;
 import jakarta.jms.MessageConsumer;
 import jakarta.jms.MessageProducer;
@@ -74,7 +73,7 @@ final class ListenerSession {
 
     private static Object idle() throws JMSException {
         try {
-            Thread.sleep(Obstacle.RECHECK);
+            Thread.sleep(Delivery.RECHECK);
             return null;
         } catch (InterruptedException e) {
             throw Invocation.toJms(e);

@@ -59,9 +59,11 @@ record Losses(String resource, XAConnectionFactory factory) {
     void checkSubscription(Owner owner, Invocation call) throws JMSException {
         if (NON_DURABLE.contains(call.name()) && call.arguments()[0] instanceof Topic topic
                 && !(topic instanceof TemporaryTopic) && !topic.getTopicName().contains("::")) {
-            refuse(owner, "this subscription of the topic \"" + topic.getTopicName() + "\" would end with the "
+            String reason = "this subscription of the topic \"" + topic.getTopicName() + "\" would end with the "
                     + "transaction, and miss the messages until the next one. Make it durable, or give the listener "
-                    + "container the factory AssentConnectionFactory.forListeners() and the level CACHE_CONSUMER");
+                    + "container the factory AssentConnectionFactory.forListeners() and the level CACHE_CONSUMER";
+            Obstacle.reportSetup(reason);
+            refuse(owner, reason);
         }
     }
 

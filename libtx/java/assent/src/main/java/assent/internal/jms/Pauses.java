@@ -20,7 +20,7 @@ import java.util.function.Consumer;
  * message's few deliveries. A listener is all consumers with the same destination, subscription and selector.
  */
 final class Pauses {
-    private static final long RECHECK_MS = Obstacle.RECHECK.toMillis();
+    private static final long RECHECK_MS = Delivery.RECHECK.toMillis();
     private static final ThreadLocal<Owner> LATEST = new ThreadLocal<>(); // the transaction of the watched message
 
     private final String resource;
@@ -102,8 +102,7 @@ final class Pauses {
         Daemons.create("assent-pause-" + resource, () -> {
             try {
                 if (owner.outcome().join().isPresent()) { // A listener may survive the refusal of an inner transaction.
-                    obstacle.await(resource + ": the listener of " + listener.getFirst(), delivery.count(),
-                            () -> !isClosed);
+                    delivery.pause(resource + ": the listener of " + listener.getFirst(), obstacle, () -> !isClosed);
                 }
             } finally {
                 paused.remove(listener);
