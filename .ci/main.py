@@ -1,4 +1,4 @@
-"""Runs a fixed list of the gates in .ci/gates.toml, one after the other. Their output is in build/ci.
+"""Runs a fixed list of the gates in .ci/gates.toml, in its order. Their output is in build/ci.
 
 Without an argument it runs `make test`, `make test-long`, the memory checkers, the linters, the manual's
 checks and each binding's main tests. A list passes only if all of it has passed. A gate keeps its
@@ -6,10 +6,14 @@ pass while its inputs are unchanged, so the same command goes on after a stop or
 """
 
 import argparse
+import contextlib
+import itertools
+import multiprocessing
 import os
 import signal
 import sys
 import time
+from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass
 
 import records
@@ -156,13 +160,38 @@ class Run:
             self.remarks.append(f"run again: {gate.name}, after {count} failure{'s' * (count > 1)}")
         return record.result
 
+    def run_in_turn(self, gates: list[Gate]) -> None:
+        for gate in gates:
+            self.results[gate.name] = self.execute_or_recall(gate)
+            print(describe(gate.name, self.results[gate.name], self.kept_from.get(gate.name)))
+
+    def run_side_by_side(self, gates: list[Gate]) -> None:
+        """Gives each lane a process, because a gate ends all descendants of the process that runs it."""
+        with ProcessPoolExecutor(2, multiprocessing.get_context("fork")) as pool:
+            lanes = [pool.submit(run_lane, self.plan, gates, is_background) for is_background in (False, True)]
+            try:
+                for lane in lanes:
+                    lane.result()
+            except KeyboardInterrupt:
+                for process in multiprocessing.active_children():
+                    process.terminate()
+                raise
+            finally:
+                for part in (lane.result() for lane in lanes if not lane.exception()):
+                    self.results |= part.results
+                    self.kept_from |= part.kept_from
+                    self.remarks += part.remarks
+
     def run_gates(self) -> None:
         # Discard all passes at the start, so that the continuation of a stopped run finds no older one.
         for gate in self.plan.gates if self.plan.is_fresh else ():
             records.discard_pass(gate)
-        for gate in self.plan.gates:
-            self.results[gate.name] = self.execute_or_recall(gate)
-            print(describe(gate.name, self.results[gate.name], self.kept_from.get(gate.name)))
+        first = list(itertools.takewhile(lambda gate: not gate.is_background, self.plan.gates))
+        self.run_in_turn(first)
+        if rest := self.plan.gates[len(first):]:
+            self.run_side_by_side(rest)
+        if len(self.results) < len(self.plan.gates):  # only a lane has received the signal
+            raise KeyboardInterrupt
 
     def summarize(self) -> int:
         """Prints the summary, and returns the number of failed tests."""
@@ -181,6 +210,15 @@ class Run:
         failed = sum(result.failed for result in self.results.values())
         print(f"{sum(result.passed for result in self.results.values())} passed, {failed} failed")
         return failed
+
+
+def run_lane(plan: Plan, gates: list[Gate], is_background: bool) -> Run:
+    """Returns what has ended so far if the run is stopped."""
+    run = Run(plan)
+    os.nice(19 if is_background else 0)  # the tests in the other lane have timeouts
+    with contextlib.suppress(KeyboardInterrupt):
+        run.run_in_turn([gate for gate in gates if gate.is_background == is_background])
+    return run
 
 
 def main() -> int:

@@ -5,7 +5,7 @@ import os
 import subprocess
 import tomllib
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +20,8 @@ class Gate:
     limit_minutes: float
     needs: tuple[str, ...]  # commands that fail, and say why, if the machine cannot run the gate
     reads: tuple[str, ...] | None  # names of groups of files; None if the gate may read anything
+    # In its list, it runs beside the gates that follow it. That is no part of its definition.
+    is_background: bool = field(default=False, compare=False, repr=False)
 
 
 def read_table() -> dict[str, Any]:
@@ -49,7 +51,10 @@ def select_gates(patterns: Iterable[str]) -> list[Gate]:
 
 
 def read_list(name: str) -> list[Gate]:
-    return select_gates(read_table()["lists"][name])
+    entries = read_table()["lists"][name]
+    background = select_gates(entry.removesuffix(" &") for entry in entries if entry.endswith(" &"))
+    return [replace(gate, is_background=gate in background)
+            for gate in select_gates(entry.removesuffix(" &") for entry in entries)]
 
 
 def git(*arguments: str) -> str:

@@ -110,6 +110,21 @@ def test_each_list_runs_whole_and_in_its_order(repo):
     assert repo.run("--changed", "nothing", status=2)[-1].endswith('"nothing" is not a commit')
 
 
+def test_a_background_gate_runs_beside_those_that_follow(repo):
+    wait = "until grep -q c build/ran; do sleep 0.1; done"
+    repo.set_gates(push=["a", "slow &", "b", "c"], a={}, b={}, c={},
+                   slow={"limit": 1, "run": f"{wait}; echo slow $(nice) >>build/ran; echo 1 passed, 2 failed"})
+    assert repo.run(status=1)[-1] == "4 passed, 2 failed"
+    assert repo.ran == ["a", "b", "c", "slow", "19"]
+
+
+def test_a_stop_ends_a_background_gate_too(repo):
+    repo.set_gates(push=["slow &", "a", "b"], slow={"run": "echo $$ >build/left; exec sleep 999"},
+                   a={"run": "until [ -s build/left ]; do sleep 0.1; done"}, b={"run": HANG})
+    assert "not run (the run was stopped): slow b" in repo.stop_at_mark()
+    assert not Path("/proc", (repo.path / "build/left").read_text().strip()).exists()
+
+
 def test_a_gate_that_exceeds_its_limit_fails_and_leaves_nothing(repo):
     leave_orphan = "(setsid sleep 999 & echo $! $TMPDIR >build/left)"
     repo.set_gates(a={"limit": 0.05, "run": f"{leave_orphan}; sleep 999"}, b={})
