@@ -56,6 +56,8 @@ const struct admin_command admin_commands[] = {
     {"node_transfer", admin_node_transfer, true, ACTING, "transfer leadership", "node", CHANGING | WAIT_NODES},
     {"keys", admin_keys, true, READING, "list keys", NULL, 0},
     {"key_add", admin_key_add, true, ACTING, "add a key", "name", CHANGING | WAIT_NODES},
+    {"key_grant", admin_key_grant, true, ACTING, "grant statements", "name", CHANGING | WAIT_NODES},
+    {"key_withdraw", admin_key_withdraw, true, ACTING, "withdraw a grant", "name", CHANGING | WAIT_NODES},
     {"key_untold", admin_key_untold, true, READING, "ask who has received a key", NULL, 0},
     {"key_revoke", admin_key_revoke, true, ACTING, "revoke a key", "key", CHANGING | WAIT_NODES},
 };

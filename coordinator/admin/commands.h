@@ -82,6 +82,8 @@ int admin_test_resource(struct admin_request *rq, struct tx_error *e);
 
 int admin_keys(struct admin_request *rq, struct tx_error *e);
 int admin_key_add(struct admin_request *rq, struct tx_error *e);
+int admin_key_grant(struct admin_request *rq, struct tx_error *e);
+int admin_key_withdraw(struct admin_request *rq, struct tx_error *e);
 int admin_key_untold(struct admin_request *rq, struct tx_error *e);
 int admin_key_revoke(struct admin_request *rq, struct tx_error *e);
 

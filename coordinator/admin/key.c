@@ -1,4 +1,5 @@
-/* key: the commands that list, add and revoke keys. The coordinator has only the public half of a key. */
+/* key: the commands that list, add and revoke keys, and change their grants. The coordinator has only the
+ * public half of a key. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -37,6 +38,7 @@ static cJSON *key_json(const struct ledger_key *k, const char *text, uint64_t wa
     cJSON_AddStringToObject(o, "roles", roles);
     cJSON_AddStringToObject(o, "key", text);
     cJSON_AddStringToObject(o, "resources", k->grant);
+    cJSON_AddStringToObject(o, "statements", k->statements.allowed);
     cJSON_AddBoolToObject(o, "revoked", k->revoked);
     if (k->added_ms >= first_wall_ms)
         json_add_number(o, "added_ms", age(wall, k->added_ms));
@@ -67,8 +69,8 @@ int admin_keys(struct admin_request *rq, struct tx_error *e)
     return admin_list_end(&w.list, rq->answer, "keys", e);
 }
 
-/* key_add: {name, roles, key, resources} -> the same, with all resources that the key now has. For a
- * coordinator's key also "keys_version", which the command key_untold takes. */
+/* key_add: {name, roles, key, resources, statements} -> the same, with all resources that the key now has.
+ * For a coordinator's key also "keys_version", which the command key_untold takes. */
 
 static int add_answer_text(struct admin_request *rq, const char *name, const char *value, struct tx_error *e)
 {
@@ -81,7 +83,8 @@ static int add_answer_text(struct admin_request *rq, const char *name, const cha
 static int read_entry(const struct admin_request *rq, struct key_entry *entry, struct tx_error *e)
 {
     const char *name, *roles, *key, *grant = json_text(rq->question, "resources");
-    char line[NAME_LIMIT + ROLES_TEXT_SIZE + KEY_TEXT_SIZE + KEY_GRANT_LIMIT + 8];
+    const char *statements = json_text(rq->question, "statements");
+    char line[KEY_LINE_SIZE];
     int rc = admin_request_string(rq, "name", &name, e), n;
 
     if (rc == TX_OK)
@@ -91,9 +94,10 @@ static int read_entry(const struct admin_request *rq, struct key_entry *entry, s
     if (rc != TX_OK)
         return rc;
     if (strpbrk(name, " \t\r\n#") != NULL || strpbrk(roles, " \t\r\n#") != NULL ||
-        strpbrk(key, " \t\r\n#") != NULL || strpbrk(grant, " \t\r\n#") != NULL)
+        strpbrk(key, " \t\r\n#") != NULL || strpbrk(grant, " \t\r\n#") != NULL ||
+        strpbrk(statements, " \t\r\n#") != NULL)
         return err_set(e, TX_EINVAL, "name, roles, key and resources must have no blanks");
-    n = snprintf(line, sizeof line, "%s %s %s %s", name, roles, key, grant);
+    n = snprintf(line, sizeof line, "%s %s %s %s %s", name, roles, key, grant, statements);
     if (n < 0 || (size_t)n >= sizeof line)
         return err_set(e, TX_EINVAL, "name, roles, key and resources are too long for a key");
     return key_entry_parse(line, entry, e);
@@ -102,6 +106,7 @@ static int read_entry(const struct admin_request *rq, struct key_entry *entry, s
 static void describe_added_key(struct admin_request *rq, const struct ledger_key *k)
 {
     cJSON_ReplaceItemInObjectCaseSensitive(rq->answer, "resources", cJSON_CreateString(k->grant));
+    cJSON_AddStringToObject(rq->answer, "statements", k->statements.allowed);
     if ((k->roles & ROLE_COORDINATOR) != 0)
         json_add_number(rq->answer, "keys_version", ledger_keys_version(leader_ledger(rq->with->leader)));
 }
@@ -123,18 +128,6 @@ static void on_key_added(void *arg, int rc, enum verdict decision)
     else if (rc == TX_OK)
         describe_added_key(rq, k);
     admin_act_end(rq, rc);
-}
-
-static void note_if_added(struct admin_request *rq, const struct key_entry *entry)
-{
-    const struct ledger_key *k = ledger_get_key(leader_ledger(rq->with->leader), entry->key);
-    char grant[KEY_GRANT_LIMIT + 1];
-
-    rq->is_in_effect = k != NULL && !k->revoked && strcmp(k->name, entry->name) == 0 &&
-                       k->roles == entry->roles && grant_join(k->grant, entry->grant, grant, NULL) == TX_OK &&
-                       strcmp(k->grant, grant) == 0;
-    if (rq->is_in_effect)
-        describe_added_key(rq, k);
 }
 
 /* Like admin_act_begin(). TX_EBUSY may also mean that the group has too many keys, which no retry can change.
@@ -159,6 +152,8 @@ int admin_key_add(struct admin_request *rq, struct tx_error *e)
     admin_audit_add(rq, "roles", roles);
     if (*entry.grant != '\0')
         admin_audit_add(rq, "resources", entry.grant);
+    if (*entry.statements != '\0')
+        admin_audit_add(rq, "statements", entry.statements);
     rc = admin_act_describe(rq, "key_add", "name", entry.name, e);
     if (rc == TX_OK)
         rc = add_answer_text(rq, "roles", roles, e);
@@ -168,9 +163,60 @@ int admin_key_add(struct admin_request *rq, struct tx_error *e)
         rc = add_answer_text(rq, "resources", entry.grant, e);
     if (rc == TX_OK)
         rc = leader_add_key(rq->with->leader, rq->now, rq->wall, &entry, on_key_added, rq, e);
-    if (rc == TX_EREFUSED)
-        note_if_added(rq, &entry);
+    rq->is_in_effect = rc == TX_EREFUSED && leader_has_key(rq->with->leader, &entry);
+    if (rq->is_in_effect)
+        describe_added_key(rq, ledger_get_key(leader_ledger(rq->with->leader), entry.key));
     return key_change_begin(rq, rc);
+}
+
+/* key_grant: {name, statements, unless_withdrawn}, and key_withdraw: {name, statements} -> name, and in
+ * "statements" all resources to which its keys may now send statements */
+
+static void on_grant_changed(void *arg, int rc, enum verdict decision)
+{
+    struct admin_request *rq = arg;
+    const struct ledger_key *k =
+        ledger_get_named_key(leader_ledger(rq->with->leader), json_string(rq->answer, "name"));
+
+    (void)decision;
+    cJSON_AddStringToObject(rq->answer, "statements", k != NULL ? k->statements.allowed : "");
+    admin_act_end(rq, rc);
+}
+
+static int change_grant(struct admin_request *rq, const char *command, enum grant_change change,
+                        struct tx_error *e)
+{
+    const char *name, *resources = json_text(rq->question, "statements");
+    int rc = admin_request_string(rq, "name", &name, e);
+
+    if (rc != TX_OK)
+        return rc;
+    if (*resources == '\0')
+        return err_set(e, TX_EINVAL, "name the resources, with commas, or *");
+    if (grant_check(resources, e) != TX_OK)
+        return TX_EINVAL;
+    admin_audit_add(rq, "statements", resources);
+    rc = admin_act_describe(rq, command, "name", name, e);
+    if (rc == TX_OK)
+        rc = leader_change_grant(rq->with->leader, rq->now, rq->wall, name, change, resources, on_grant_changed,
+                                 rq, e);
+    /* Let setup and the chart go on if an operator has revoked the key that they made. */
+    if (rc == TX_ENOTFOUND && change == GRANT_OFFER) {
+        *e = (struct tx_error){0};
+        return add_answer_text(rq, "statements", "", e);
+    }
+    return admin_act_begin(rq, rc);
+}
+
+int admin_key_grant(struct admin_request *rq, struct tx_error *e)
+{
+    return change_grant(rq, "key_grant",
+                        json_is_true(rq->question, "unless_withdrawn") ? GRANT_OFFER : GRANT_ADD, e);
+}
+
+int admin_key_withdraw(struct admin_request *rq, struct tx_error *e)
+{
+    return change_grant(rq, "key_withdraw", GRANT_WITHDRAW, e);
 }
 
 /* key_untold: {version} -> untold, some. "untold" counts the sessions and agents that have not received this

@@ -21,7 +21,7 @@
 enum {
     LOCKOUT_LIMIT = 8,      /* when the list is full, a new program replaces the least recently refused one */
     LOCKOUT_MS = 600000,    /* a program is listed for this long after its last attempt */
-    AUDIT_MORE = 3,         /* limit of extra key=value pairs in an audit line */
+    AUDIT_MORE = 4,         /* limit of extra key=value pairs in an audit line */
     AUDIT_WINDOW_MS = 1000, /* time between two lines about the same denial */
     AUDIT_KEYS = 64,        /* counters reserved for known keys, one for each key's first denied action */
     AUDIT_REPEATS = 16,     /* counters for all other denials; a denial without a free one counts as "others" */

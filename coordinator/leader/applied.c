@@ -153,6 +153,9 @@ static void follow_up(struct leader *ld, const struct record *r, const struct le
             sessions_nodes_changed(ld);
         agents_keys_changed(ld);
         break;
+    case RECORD_STATEMENT_GRANT:
+        agents_keys_changed(ld);
+        break;
     case RECORD_GRANT_KEY:
         agents_granted(ld, r->key.name);
         break;

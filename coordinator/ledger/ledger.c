@@ -484,6 +484,9 @@ static int ledger_dispatch(struct ledger *l, uint64_t index, const struct record
     case RECORD_GRANT_KEY:
         ledger_grant_key(l, index, r);
         break;
+    case RECORD_STATEMENT_GRANT:
+        ledger_change_statement_grant(l, index, r);
+        break;
     case RECORD_LOCK:
         return ledger_apply_lock(l, index, r, result);
     case RECORD_BREAK_LOCK:
@@ -515,7 +518,7 @@ int ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struc
 {
     int rc;
 
-    assert(r->type >= RECORD_OPEN_SESSION && r->type <= RECORD_OLD_IMAGE);
+    assert(r->type >= RECORD_OPEN_SESSION && r->type <= RECORD_STATEMENT_GRANT);
     memset(result, 0, sizeof *result);
     l->locks.now_ms = r->at_ms;
     rc = ledger_dispatch(l, index, r, result);

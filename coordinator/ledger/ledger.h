@@ -93,7 +93,8 @@ struct ledger_key {
     const char *grant; /* the resources that an agent may serve, for grant_has(); "": none */
     unsigned roles;    /* 0 if the key was revoked without ever being added */
     bool revoked;
-    uint64_t added_ms, revoked_ms; /* wall clock; 0: never */
+    uint64_t added_ms, revoked_ms;     /* wall clock; 0: never */
+    struct statement_grant statements; /* the same for all unrevoked keys of a name */
 };
 
 struct ledger *ledger_new(uint64_t group);
@@ -192,6 +193,8 @@ bool ledger_has_switches(const struct ledger *l);
 uint64_t ledger_join_term(const struct ledger *l);
 /* NULL if the ledger does not know the key. */
 const struct ledger_key *ledger_get_key(const struct ledger *l, const uint8_t key[KEY_SIZE]);
+/* Returns the first unrevoked key of this name, or NULL. */
+const struct ledger_key *ledger_get_named_key(const struct ledger *l, const char *name);
 /* Returns a number that changes whenever the keys do. It is the same on all nodes, and never 0. */
 uint64_t ledger_keys_version(const struct ledger *l);
 /* Returns whether all unrevoked keys of this name have exactly these roles and resources (`grant`). */

@@ -1,7 +1,8 @@
 /* ledger_keys: the group's keys in the ledger.
  *
- * A key is added once and revoked once. In between, an agent's key may get more resources. A revoked key
- * stays in the ledger, so that no keys file can bring it back. ledger.c ends the sessions of a revoked key.
+ * A key is added once and revoked once. In between, an agent's key may get more resources, and a client's
+ * grant may change. A revoked key stays in the ledger, so that no keys file can bring it back. ledger.c ends
+ * the sessions of a revoked key.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -56,10 +57,13 @@ int ledger_add_key(struct ledger *l, uint64_t index, const struct record *r)
 {
     struct ledger_key k = {
         .name = r->key.name, .grant = r->key.grant, .roles = r->key.roles, .added_ms = r->at_ms};
+    const struct ledger_key *namesake = ledger_get_named_key(l, k.name);
 
     if (ledger_find_key(l, r->key.key) != NULL || HASH_COUNT(l->keys) >= KEY_LIMIT ||
         !ledger_key_fits(l, k.name, k.roles, k.grant))
         return 0;
+    if (namesake != NULL)
+        k.statements = namesake->statements;
     memcpy(k.key, r->key.key, KEY_SIZE);
     if (ledger_put_key(l, &k) == NULL)
         return TX_ENOMEM;
@@ -92,6 +96,24 @@ void ledger_grant_key(struct ledger *l, uint64_t index, const struct record *r)
     }
     if (changed)
         keys_changed(l, index);
+}
+
+void ledger_change_statement_grant(struct ledger *l, uint64_t index, const struct record *r)
+{
+    const struct ledger_key *known = ledger_get_key(l, r->key.key);
+    struct statement_grant changed;
+
+    if (known == NULL || known->revoked || (known->roles & ROLE_CLIENT) == 0)
+        return;
+    changed = known->statements;
+    if (statement_grant_change(&changed, (enum grant_change)r->key.change, r->key.grant, NULL) != TX_OK ||
+        statement_grant_equal(&changed, &known->statements))
+        return;
+    for (struct known_key *e = l->keys; e != NULL; e = e->hh.next) {
+        if (!e->k.revoked && strcmp(e->k.name, known->name) == 0)
+            e->k.statements = changed;
+    }
+    keys_changed(l, index);
 }
 
 int ledger_revoke_key(struct ledger *l, uint64_t index, const struct record *r)
@@ -135,13 +157,20 @@ uint64_t ledger_keys_version(const struct ledger *l)
     return l->keys_version;
 }
 
-bool ledger_key_fits(const struct ledger *l, const char *name, unsigned roles, const char *grant)
+const struct ledger_key *ledger_get_named_key(const struct ledger *l, const char *name)
 {
     for (const struct known_key *e = l->keys; e != NULL; e = e->hh.next) {
         if (!e->k.revoked && strcmp(e->k.name, name) == 0)
-            return e->k.roles == roles && strcmp(e->k.grant, grant) == 0;
+            return &e->k;
     }
-    return true;
+    return NULL;
+}
+
+bool ledger_key_fits(const struct ledger *l, const char *name, unsigned roles, const char *grant)
+{
+    const struct ledger_key *k = ledger_get_named_key(l, name);
+
+    return k == NULL || (k->roles == roles && strcmp(k->grant, grant) == 0);
 }
 
 bool ledger_session_owned(const struct session *s)

@@ -33,11 +33,19 @@ enum { LEDGER_SNAPSHOT_POSITIONS = 8 };
 /* Version 9 is another frame around any of these: magic number, version, the join term, and the snapshot. */
 enum { LEDGER_SNAPSHOT_JOINS = 9 };
 /* So is version 10: magic number, version, the snapshot, each resource's drain state, whether a
- * restore is confirmed, and the branches that were given up, with their count in front. It is the only frame
- * that a backup can have. */
+ * restore is confirmed, and the branches that were given up, with their count in front. A backup can have
+ * this frame. */
 enum { LEDGER_SNAPSHOT_SWITCHES = 10, FRAME_HEAD_SIZE = 8 };
 /* Version 11 only puts magic number and version in front of any of these, while ledger_is_old_image(). */
 enum { LEDGER_SNAPSHOT_OLD_IMAGE = 11 };
+/* Version 12 is a frame around any of these, also in a backup: magic number, version, the snapshot, and both
+ * lists of each key's struct statement_grant. */
+enum { LEDGER_SNAPSHOT_GRANTS = 12 };
+
+/* Which of the frames with a part behind the ledger a snapshot has. */
+struct trailers {
+    bool has_positions, has_switches, has_grants;
+};
 
 /* The locks' part of a snapshot: the next token, the lockers, and the claims. Both tables have their count in
  * front. Claims are grouped by lock, owners first, and keep their order. */
@@ -280,19 +288,45 @@ static void put_switches(const struct ledger *l, bool is_backup, struct buf *out
     }
 }
 
+static bool has_statement_grants(const struct ledger *l)
+{
+    for (const struct known_key *e = l->keys; e != NULL; e = e->hh.next) {
+        if (*e->k.statements.allowed != '\0' || *e->k.statements.withdrawn != '\0')
+            return true;
+    }
+    return false;
+}
+
+static void put_statement_grants(const struct ledger *l, struct buf *out)
+{
+    for (const struct known_key *e = l->keys; e != NULL; e = e->hh.next) {
+        buf_put_str(out, e->k.statements.allowed);
+        buf_put_str(out, e->k.statements.withdrawn);
+    }
+}
+
 void ledger_snapshot(const struct ledger *l, struct buf *out)
 {
+    bool has_grants = has_statement_grants(l);
+
+    if (has_grants)
+        put_frame(out, LEDGER_SNAPSHOT_GRANTS);
     if (l->given_up != NULL)
         put_frame(out, LEDGER_SNAPSHOT_SWITCHES);
     put_ledger(l, out);
     if (l->given_up != NULL)
         put_switches(l, true, out);
+    if (has_grants)
+        put_statement_grants(l, out);
 }
 
 void ledger_snapshot_whole(const struct ledger *l, struct buf *out)
 {
     bool has_positions = ledger_has_positions(l), has_switches = ledger_has_switches(l);
+    bool has_grants = has_statement_grants(l);
 
+    if (has_grants)
+        put_frame(out, LEDGER_SNAPSHOT_GRANTS);
     if (l->is_old_image)
         put_frame(out, LEDGER_SNAPSHOT_OLD_IMAGE);
     if (has_switches)
@@ -310,6 +344,8 @@ void ledger_snapshot_whole(const struct ledger *l, struct buf *out)
     }
     if (has_switches)
         put_switches(l, false, out);
+    if (has_grants)
+        put_statement_grants(l, out);
 }
 
 /* Reading. These functions return TX_ECORRUPT or TX_ENOMEM. */
@@ -576,6 +612,22 @@ static int get_switches(struct ledger *l, struct cur *c)
     return ledger_has_switches(l) && (!l->is_confirmed || ledger_was_restored(l)) ? 0 : TX_ECORRUPT;
 }
 
+static bool get_resource_list(struct cur *c, char out[KEY_GRANT_LIMIT + 1])
+{
+    const char *list = cur_str_required(c, KEY_GRANT_LIMIT);
+
+    return !c->bad && grant_check(strcpy(out, list), NULL) == TX_OK;
+}
+
+static int get_statement_grants(struct ledger *l, struct cur *c)
+{
+    for (struct known_key *e = l->keys; e != NULL; e = e->hh.next) {
+        if (!get_resource_list(c, e->k.statements.allowed) || !get_resource_list(c, e->k.statements.withdrawn))
+            return TX_ECORRUPT;
+    }
+    return has_statement_grants(l) ? 0 : TX_ECORRUPT;
+}
+
 /* Skips the head of a frame of this version. Returns false if there is none. */
 static bool get_frame(struct cur *c, uint32_t wanted)
 {
@@ -588,7 +640,7 @@ static bool get_frame(struct cur *c, uint32_t wanted)
     return true;
 }
 
-static int get_ledger(struct ledger *l, struct cur *c, uint32_t version, bool has_positions, bool has_switches)
+static int get_ledger(struct ledger *l, struct cur *c, uint32_t version, const struct trailers *trailers)
 {
     int rc;
 
@@ -610,10 +662,12 @@ static int get_ledger(struct ledger *l, struct cur *c, uint32_t version, bool ha
         rc = get_known_keys(l, c);
     if (rc == 0 && version >= LEDGER_SNAPSHOT_LOCKS)
         rc = get_locks(&l->locks, c);
-    if (rc == 0 && has_positions)
+    if (rc == 0 && trailers->has_positions)
         rc = get_positions(l, c);
-    if (rc == 0 && has_switches)
+    if (rc == 0 && trailers->has_switches)
         rc = get_switches(l, c);
+    if (rc == 0 && trailers->has_grants)
+        rc = get_statement_grants(l, c);
     return rc == 0 && (!cur_done(c) || !is_collected(l)) ? TX_ECORRUPT : rc;
 }
 
@@ -630,7 +684,7 @@ static int get_header(const struct ledger *l, struct cur *c, uint32_t *out, stru
         return err_set(
             e, TX_EPROTO,
             "snapshot of the ledger has version %u and this program knows up to %d: upgrade this node",
-            (unsigned)version, LEDGER_SNAPSHOT_OLD_IMAGE);
+            (unsigned)version, LEDGER_SNAPSHOT_GRANTS);
     if (group != l->group)
         return err_set(e, TX_ECORRUPT, "snapshot of the ledger of another group (%016llx, not %016llx)",
                        (unsigned long long)group, (unsigned long long)l->group);
@@ -645,22 +699,24 @@ int ledger_restore(struct ledger *l, const void *data, size_t len, struct tx_err
     struct cur c;
     uint32_t version = 0;
     uint64_t join_term = 0;
-    bool has_positions, has_switches, is_old_image;
+    struct trailers trailers;
+    bool is_old_image;
     int rc;
 
     cur_init(&c, data, len);
+    trailers.has_grants = get_frame(&c, LEDGER_SNAPSHOT_GRANTS);
     is_old_image = get_frame(&c, LEDGER_SNAPSHOT_OLD_IMAGE);
-    has_switches = get_frame(&c, LEDGER_SNAPSHOT_SWITCHES);
+    trailers.has_switches = get_frame(&c, LEDGER_SNAPSHOT_SWITCHES);
     if (get_frame(&c, LEDGER_SNAPSHOT_JOINS)) {
         join_term = cur_u64(&c);
         c.bad = c.bad || join_term == 0 || join_term >= LEDGER_NUMBER_LIMIT;
     }
-    has_positions = get_frame(&c, LEDGER_SNAPSHOT_POSITIONS);
+    trailers.has_positions = get_frame(&c, LEDGER_SNAPSHOT_POSITIONS);
     rc = get_header(l, &c, &version, e);
     if (rc != 0)
         return rc;
     fresh = ledger_new(l->group);
-    rc = fresh == NULL ? TX_ENOMEM : get_ledger(fresh, &c, version, has_positions, has_switches);
+    rc = fresh == NULL ? TX_ENOMEM : get_ledger(fresh, &c, version, &trailers);
     if (rc == 0 && is_old_image && !ledger_awaits_confirmation(fresh))
         rc = TX_ECORRUPT;
     if (rc != 0) {
@@ -681,7 +737,11 @@ out:
 
 static size_t frame_size(const uint8_t *snapshot)
 {
-    return le_get(snapshot + SNAPSHOT_VERSION_AT, 4) == LEDGER_SNAPSHOT_SWITCHES ? FRAME_HEAD_SIZE : 0;
+    size_t size = 0;
+
+    while (le_get(snapshot + size + SNAPSHOT_VERSION_AT, 4) >= LEDGER_SNAPSHOT_SWITCHES)
+        size += FRAME_HEAD_SIZE;
+    return size;
 }
 
 static bool has_rewound_flag(const uint8_t *snapshot)

@@ -188,6 +188,9 @@ int ledger_revoke_key(struct ledger *l, uint64_t index, const struct record *r);
 /* Applies RECORD_GRANT_KEY to all keys of the same name. Does nothing if the key is revoked or unknown. A
  * list of resources that would become too long stays as it is. */
 void ledger_grant_key(struct ledger *l, uint64_t index, const struct record *r);
+/* Applies RECORD_STATEMENT_GRANT to all keys of the same name. Does nothing if the key is no active client's,
+ * or if statement_grant_change() fails. */
+void ledger_change_statement_grant(struct ledger *l, uint64_t index, const struct record *r);
 
 /* Locks (ledger_locks.c) */
 

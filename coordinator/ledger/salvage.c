@@ -49,8 +49,9 @@ static void disown_sessions(struct ledger *l, const uint8_t key[KEY_SIZE])
 
 static bool is_about_key_or_resource(enum record_type t)
 {
-    return t == RECORD_ADD_KEY || t == RECORD_GRANT_KEY || t == RECORD_REVOKE_KEY || t == RECORD_ADD_RESOURCE ||
-           t == RECORD_DECLARE_RESOURCE || t == RECORD_ALTER_RESOURCE || t == RECORD_REMOVE_RESOURCE;
+    return t == RECORD_ADD_KEY || t == RECORD_GRANT_KEY || t == RECORD_STATEMENT_GRANT ||
+           t == RECORD_REVOKE_KEY || t == RECORD_ADD_RESOURCE || t == RECORD_DECLARE_RESOURCE ||
+           t == RECORD_ALTER_RESOURCE || t == RECORD_REMOVE_RESOURCE;
 }
 
 static int apply_to_safe(struct salvage *s, uint64_t index, const struct record *r)

@@ -26,6 +26,16 @@ cJSON *key_add_question(const char *name, const char *roles, const char *key, co
     return question;
 }
 
+cJSON *key_grant_question(const char *name, const char *resources, bool unless_withdrawn)
+{
+    cJSON *question = request_question("key_grant");
+
+    cJSON_AddStringToObject(question, "name", name);
+    cJSON_AddStringToObject(question, "statements", resources);
+    cJSON_AddBoolToObject(question, "unless_withdrawn", unless_withdrawn);
+    return question;
+}
+
 /* Lists the programs that lack the key, as in "session 5 (shop), agent agent_a, …". */
 static void list_names(const cJSON *untold, char out[NAMES_SIZE])
 {

@@ -9,6 +9,8 @@
 #include "coordinator/txadmin/txadmin.h"
 
 cJSON *key_add_question(const char *name, const char *roles, const char *key, const char *resources);
+/* Returns the question that lets the keys of this name send statements to these resources. */
+cJSON *key_grant_question(const char *name, const char *resources, bool unless_withdrawn);
 /* Call this with the answer to `key add` for a coordinator's key. Waits until all sessions and agents have
  * received the key, at most for a->timeout_ms, or 15 s if no timeout was given. Adds "untold" to the answer,
  * the number of those that have not received it, and prints their names. */

@@ -65,7 +65,7 @@ struct arguments {
      * each request connects anew. */
     struct rpcs **connection;
     /* Options of individual commands. */
-    bool all, proven, in_doubt, yes, force, wait, create;
+    bool all, proven, in_doubt, yes, force, wait, create, unless_withdrawn;
     unsigned older_ms, limit, nodes;
     char *resource, *resources, *name, *role, *kubernetes;
     char *since, *until, *application, *label, *id; /* as typed */

@@ -14,6 +14,7 @@ struct client_key {
     UT_hash_handle hh;
     uint8_t key[KEY_SIZE];
     char name[NAME_LIMIT + 1];
+    char statements[]; /* for grant_has() */
 };
 
 static struct client_key *auth_find(struct client_key *table, const uint8_t key[KEY_SIZE])
@@ -38,15 +39,18 @@ static void auth_free_table(struct client_key **table)
 /* Adds a client's key to the table. Returns false if memory runs out. */
 static bool auth_add(struct client_key **table, const struct wire_client_key *from)
 {
+    const char *statements = from->statements != NULL ? from->statements : "";
+    size_t statements_size = strlen(statements) + 1;
     struct client_key *k;
 
     if (auth_find(*table, from->key) != NULL)
         return true;
-    k = calloc(1, sizeof *k);
+    k = calloc(1, sizeof *k + statements_size);
     if (k == NULL)
         return false;
     memcpy(k->key, from->key, KEY_SIZE);
     snprintf(k->name, sizeof k->name, "%s", from->name);
+    memcpy(k->statements, statements, statements_size);
     HASH_ADD(hh, *table, key, KEY_SIZE, k);
     if (k->hh.tbl == NULL) {
         free(k);
@@ -84,6 +88,18 @@ const char *agent_auth_client_name(const struct agent_auth *c, const uint8_t key
     const struct client_key *k = auth_find(c->table, key);
 
     return k != NULL ? k->name : NULL;
+}
+
+int agent_auth_check_grant(const struct agent_auth *c, const uint8_t key[KEY_SIZE], const char *resource,
+                           struct tx_error *e)
+{
+    const struct client_key *k = auth_find(c->table, key);
+
+    if (grant_has(k->statements, resource))
+        return TX_OK;
+    return err_set(e, TX_EDENIED,
+                   "the key %s may send no statements to %s. To allow them, run: txadmin key grant %s %s",
+                   k->name, resource, k->name, resource);
 }
 
 void agent_auth_release(struct agent_auth *c)

@@ -1,4 +1,4 @@
-/* auth: the keys of the clients that may execute statements here. They come from the leader. Also writes
+/* auth: the keys of the clients that may connect here, and their grants. They come from the leader. Also writes
  * the audit lines about refusals.
  *
  * A WORK message has either all keys or none. Until the first keys have come the agent trusts no client,
@@ -28,6 +28,9 @@ int agent_auth_take_keys(struct agent_auth *c, const struct wire_work *work,
 /* The name of the client with this key, borrowed until the next agent_auth_take_keys(). NULL: no client has
  * this key. */
 const char *agent_auth_client_name(const struct agent_auth *c, const uint8_t key[KEY_SIZE]);
+/* Returns TX_EDENIED, with the remedy, unless this known key may send statements to the resource. */
+int agent_auth_check_grant(const struct agent_auth *c, const uint8_t key[KEY_SIZE], const char *resource,
+                           struct tx_error *e);
 void agent_auth_release(struct agent_auth *c);
 
 /* Something that the agent refused a client. */

@@ -167,7 +167,8 @@ static bool is_reading(const char *json)
         "add_resource",    "alter_resource",   "remove_resource", "accept_resource", "drain_resource",
         "resume_resource", "abandon_resource", "test_resource",   "resolve",         "forget",
         "backup",          "node_init",        "node_add",        "node_remove",     "node_transfer",
-        "key_add",         "key_revoke",       "unlock",          "salvage"};
+        "key_add",         "key_revoke",       "unlock",          "salvage",         "key_grant",
+        "key_withdraw"};
     cJSON *o = cJSON_Parse(json);
     const char *command = cJSON_GetStringValue(member(o, "verb"));
     bool reading = command == NULL, act = false;

@@ -21,7 +21,8 @@ enum { STEPS = 96, ASKED = 2 * STEPS, COORDINATORS = 2, KEYS = 3, STATEMENTS = 4
 static const char *const coordinators[COORDINATORS] = {"tcp://c:1", "tcp://d:1"};
 static const char here[] = "tcp://a:1";
 static const uint8_t keys[KEYS][KEY_SIZE] = {{1}, {2}, {3}};
-static const struct wire_client_key clients[KEYS] = {{keys[0], "shop"}, {keys[1], "shop"}, {keys[2], "till"}};
+static const struct wire_client_key clients[KEYS] = {
+    {keys[0], "shop", "*"}, {keys[1], "shop", "*"}, {keys[2], "till", "*"}};
 static const unsigned speakers[KEYS] = {BY_SHOP, BY_SHOP, BY_TILL};
 static const char *const owners[] = {NULL, "shop", "till", "nobody"};
 static const unsigned owner_bits[] = {BY_ANYBODY, BY_SHOP, BY_TILL, 0};

@@ -170,6 +170,7 @@ void fuzz_ledger_entry(struct buf *entry)
         {.type = RECORD_ADD_KEY, .key = {{1}, "shop", ROLE_CLIENT, ""}},
         {.type = RECORD_ADD_KEY, .key = {{2}, "bank", ROLE_AGENT, "a,b"}},
         {.type = RECORD_GRANT_KEY, .key = {.key = {2}, .name = "bank", .grant = "b,c"}},
+        {.type = RECORD_STATEMENT_GRANT, .key = {.key = {1}, .name = "shop", .grant = "b,c"}},
         {.type = RECORD_ADD_NODE, .node = {1, "tcp://h:1"}},
         {.type = RECORD_ADD_NODE, .node = {2, "tcp://h:2"}},
         {.type = RECORD_REMOVE_NODE, .node = {.id = 2}},

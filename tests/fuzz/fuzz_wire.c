@@ -142,7 +142,7 @@ void fuzz_wire_seed(struct fuzz_sink *to)
         {TASK_INSPECT, {0, 0, 9, 0}, 0, BRANCH_DIRECT, "a", NULL, "{}", NULL, NULL, 0}};
     static const struct wire_definition definition = {"a", 7, "postgresql", "host=h"};
     static const struct wire_standing standing = {77, STANDING_PRIMARY};
-    static const struct wire_client_key client = {key, "shop"};
+    static const struct wire_client_key client = {key, "shop", "bank_a"};
     static const struct wire_label label = {2, "order 1"};
     const struct wire_message samples[] = {
         {WIRE_OPEN_SESSION, .open_session = {5, 30000, 60000, "shop", 0}},

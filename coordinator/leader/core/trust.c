@@ -17,6 +17,14 @@ struct trust {
 
 /* Keys from this node's file */
 
+static void trust_log(struct leader *ld, struct record *r, const struct key_entry *entry)
+{
+    memcpy(r->key.key, entry->key, KEY_SIZE);
+    ld->trust->last_proposal_id = leader_log(ld, r);
+    if (ld->trust->first_proposal_id == 0)
+        ld->trust->first_proposal_id = ld->trust->last_proposal_id;
+}
+
 /* Proposes adding the key. Returns false if the ledger has it, or if its name belongs to a key with other
  * rights. */
 static bool trust_propose_key(struct leader *ld, const struct key_entry *entry)
@@ -27,11 +35,22 @@ static bool trust_propose_key(struct leader *ld, const struct key_entry *entry)
     if (ledger_get_key(ld->ledger, entry->key) != NULL ||
         !ledger_key_fits(ld->ledger, entry->name, entry->roles, entry->grant))
         return false;
-    memcpy(r.key.key, entry->key, KEY_SIZE);
-    ld->trust->last_proposal_id = leader_log(ld, &r);
-    if (ld->trust->first_proposal_id == 0)
-        ld->trust->first_proposal_id = ld->trust->last_proposal_id;
+    trust_log(ld, &r, entry);
     return true;
+}
+
+/* Proposes the key if it is new, and the statements that its line allows if they are new. */
+static void trust_propose_line(struct leader *ld, const struct key_entry *entry)
+{
+    const struct ledger_key *known = ledger_get_key(ld->ledger, entry->key);
+    struct record r = {.type = RECORD_STATEMENT_GRANT,
+                       .key = {.name = entry->name, .change = GRANT_OFFER, .grant = entry->statements}};
+    bool is_due = known == NULL ? trust_propose_key(ld, entry)
+                                : !known->revoked && statement_grant_is_due(&known->statements, GRANT_OFFER,
+                                                                            entry->statements);
+
+    if (is_due && *entry->statements != '\0')
+        trust_log(ld, &r, entry);
 }
 
 /* Proposes the new keys of this node's keys file. The coordinators' keys go first, so that they are in one log
@@ -43,10 +62,10 @@ static void trust_begin(struct leader *ld)
     ld->trust->is_due = false;
     for (size_t i = 0; file != NULL && i < file->n; i++)
         if (file->entries[i].roles & ROLE_COORDINATOR)
-            (void)trust_propose_key(ld, &file->entries[i]);
+            trust_propose_line(ld, &file->entries[i]);
     for (size_t i = 0; file != NULL && i < file->n; i++)
         if ((file->entries[i].roles & ROLE_COORDINATOR) == 0)
-            (void)trust_propose_key(ld, &file->entries[i]);
+            trust_propose_line(ld, &file->entries[i]);
 }
 
 bool leader_add_operator(struct leader *ld, uint64_t now, const struct key_entry *entry)
@@ -149,7 +168,7 @@ static bool take_client(void *arg, const struct ledger_key *k)
     struct client_list *c = arg;
 
     if (!k->revoked && (k->roles & ROLE_CLIENT) != 0)
-        c->keys[c->n++] = (struct wire_client_key){k->key, k->name};
+        c->keys[c->n++] = (struct wire_client_key){k->key, k->name, k->statements.allowed};
     return c->n < KEY_LIMIT;
 }
 

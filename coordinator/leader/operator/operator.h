@@ -66,13 +66,22 @@ int leader_accept_resource(struct leader *ld, uint64_t now, uint64_t wall, const
                            leader_done_cb done, void *arg, struct tx_error *e);
 
 /* Adds a key to the group's keys, one change at a time. The entry is borrowed for the call; the caller has
- * checked its strings. If an agent's key exists, this adds the missing resources to it and to all keys of the
- * same name.
+ * checked its strings. If the key exists, this adds the missing resources to it and to all keys of the same
+ * name.
  * TX_EREFUSED: the key exists and lacks nothing, or was revoked, or another key of this name has other roles
  * or resources. TX_EBUSY: another change of the keys is under way,
  * or KEY_LIMIT is reached. */
 int leader_add_key(struct leader *ld, uint64_t now, uint64_t wall, const struct key_entry *entry,
                    leader_done_cb done, void *arg, struct tx_error *e);
+
+/* Returns whether the key is active with the entry's name and roles, and has all of its resources. */
+bool leader_has_key(const struct leader *ld, const struct key_entry *entry);
+/* Changes the resources to which the client keys of this name may send statements. TX_ENOTFOUND: no active
+ * client has this name. TX_EBUSY: another change of the keys is under way. Also the errors of
+ * statement_grant_change(). */
+int leader_change_grant(struct leader *ld, uint64_t now, uint64_t wall, const char *name,
+                        enum grant_change change, const char *resources, leader_done_cb done, void *arg,
+                        struct tx_error *e);
 
 /* A node that is up, and the key that it uses towards other nodes. */
 struct leader_live_node {

@@ -18,7 +18,7 @@
 #include "libtx/shared/net/keys.h"
 #include "libtx/shared/util/json.h"
 
-enum { KEY_LINE_SIZE = 1024 };
+#define KEY_COLUMNS "NAME|ROLES|KEY|STATE|>ADDED|>REVOKED|RESOURCES|STATEMENTS"
 
 /* Actions that need no coordinator */
 
@@ -42,18 +42,16 @@ static enum exit_status print_key(const struct arguments *a, const char *key, co
     return EXIT_DONE;
 }
 
-/* Writes a line for a keys file: NAME ROLE KEY [RESOURCES]. Checks it with the rules of such a file. */
-static int make_line(const char *const field[4], char out[KEY_LINE_SIZE], struct tx_error *e)
+/* Reads NAME ROLE KEY and up to two lists, with the rules of a keys file. A list may be NULL. */
+static int read_entry(const char *const field[5], struct key_entry *out, struct tx_error *e)
 {
-    struct key_entry entry;
-    int n = snprintf(out, KEY_LINE_SIZE, "%s %s %s%s%s", field[0], field[1], field[2],
-                     field[3] != NULL ? " " : "", field[3] != NULL ? field[3] : "");
-    int rc = n >= 0 && n < KEY_LINE_SIZE ? key_entry_parse(out, &entry, e)
-                                         : err_set(e, TX_EINVAL, "name, role and resources are too long");
+    char line[KEY_LINE_SIZE];
+    int n = snprintf(line, sizeof line, "%s %s %s %s %s", field[0], field[1], field[2],
+                     field[3] != NULL ? field[3] : "", field[4] != NULL ? field[4] : "");
 
-    if (rc == TX_OK)
-        key_entry_format(&entry, out, KEY_LINE_SIZE);
-    return rc;
+    if (n < 0 || n >= KEY_LINE_SIZE)
+        return err_set(e, TX_EINVAL, "name, role and resources are too long");
+    return key_entry_parse(line, out, e);
 }
 
 /* Lets only the owner write a keys file that the shell has just created for `keygen >> keys`. With the umask
@@ -71,6 +69,7 @@ static void protect_new_keys_file(int fd)
 enum exit_status cmd_keygen(const struct arguments *a)
 {
     struct identity identity;
+    struct key_entry entry;
     struct tx_error e;
     char key[KEY_TEXT_SIZE], line[KEY_LINE_SIZE];
     const bool whole = a->name != NULL && a->role != NULL;
@@ -92,9 +91,11 @@ enum exit_status cmd_keygen(const struct arguments *a)
     identity_generate(&identity);
     key_format(identity.public_key, key);
     if (whole)
-        rc = make_line((const char *const[]){a->name, a->role, key, a->resources}, line, &e);
+        rc = read_entry((const char *const[]){a->name, a->role, key, a->resources, NULL}, &entry, &e);
     if (rc != TX_OK)
         return request_report_error(a, EXIT_USAGE, &e);
+    if (whole)
+        key_entry_format(&entry, line, sizeof line);
     rc = identity_write(&identity, a->operands[0], &e);
     identity_wipe(&identity);
     if (rc != TX_OK)
@@ -135,38 +136,82 @@ static void add_key_row(struct table *table, const cJSON *k)
     table_add(table, cJSON_HasObjectItem(k, "added_ms") ? age_text(number_of(k, "added_ms")) : "-");
     table_add(table, revoked ? age_text(number_of(k, "revoked_ms")) : "-");
     table_add(table, or_dash(json_text(k, "resources")));
+    table_add(table, or_dash(json_text(k, "statements")));
 }
 
 static enum exit_status key_list(const struct arguments *a)
 {
     static const struct list list = {
-        "keys", "NAME|ROLES|KEY|STATE|>ADDED|>REVOKED|RESOURCES", add_key_row,
+        "keys", KEY_COLUMNS, add_key_row,
         "No key is known: the coordinators are insecure, or their keys files are empty."};
 
     return list_print(a, request_question("keys"), &list);
 }
 
+/* txadmin key add, grant and withdraw */
+
+/* Completes "NAME may". */
+static void describe_statements(const cJSON *answer, char *out, size_t size)
+{
+    const char *resources = json_text(answer, "statements");
+
+    snprintf(out, size, *resources != '\0' ? "send statements to %s" : "send no statements through agents",
+             resources);
+}
+
 static enum exit_status key_add(const struct arguments *a)
 {
-    const char *resources = a->n_operands > 4 ? a->operands[4] : NULL;
-    char line[KEY_LINE_SIZE], done[KEY_LINE_SIZE];
+    const char *field[5] = {NULL}, *served;
+    char statements[KEY_LINE_SIZE / 2] = "", done[KEY_LINE_SIZE];
+    struct key_entry entry;
     struct tx_error e;
     enum exit_status status;
     cJSON *question, *answer;
 
-    if (make_line((const char *const[]){a->operands[1], a->operands[2], a->operands[3], resources}, line, &e) !=
-        TX_OK)
+    for (int i = 1; i < a->n_operands; i++)
+        field[i - 1] = a->operands[i];
+    if (read_entry(field, &entry, &e) != TX_OK)
         return request_report_error(a, EXIT_USAGE, &e);
-    question =
-        key_add_question(a->operands[1], a->operands[2], a->operands[3], resources != NULL ? resources : "");
+    question = key_add_question(entry.name, field[1], field[2], entry.grant);
+    cJSON_AddStringToObject(question, "statements", entry.statements);
     status = request_ask(a, question, &answer);
     if (status != EXIT_DONE)
         return status;
-    resources = json_text(answer, "resources");
-    snprintf(done, sizeof done, "%s now has the role %s%s%s.", a->operands[1], a->operands[2],
-             *resources != '\0' ? ", and may serve " : "", resources);
+    served = json_text(answer, "resources");
+    if ((entry.roles & ROLE_CLIENT) != 0)
+        describe_statements(answer, statements, sizeof statements);
+    snprintf(done, sizeof done, "%s now has the role %s%s%s.%s%s%s", entry.name, field[1],
+             *served != '\0' ? ", and may serve " : "", served, *statements != '\0' ? " It may " : "",
+             statements, *statements != '\0' ? "." : "");
     key_await_delivery(a, answer);
     return request_print_act(a, answer, done);
+}
+
+static enum exit_status change_grant(const struct arguments *a, cJSON *question)
+{
+    char statements[KEY_LINE_SIZE / 2], done[KEY_LINE_SIZE];
+    cJSON *answer;
+    enum exit_status status = request_ask(a, question, &answer);
+
+    if (status != EXIT_DONE)
+        return status;
+    describe_statements(answer, statements, sizeof statements);
+    snprintf(done, sizeof done, "%s may now %s.", a->operands[1], statements);
+    return request_print_act(a, answer, done);
+}
+
+static enum exit_status key_grant(const struct arguments *a)
+{
+    return change_grant(a, key_grant_question(a->operands[1], a->operands[2], a->unless_withdrawn));
+}
+
+static enum exit_status key_withdraw(const struct arguments *a)
+{
+    cJSON *question = request_question("key_withdraw");
+
+    cJSON_AddStringToObject(question, "name", a->operands[1]);
+    cJSON_AddStringToObject(question, "statements", a->operands[2]);
+    return change_grant(a, question);
 }
 
 /* txadmin key revoke */
@@ -218,7 +263,7 @@ static enum exit_status confirm_revocation(const struct arguments *a, const cJSO
 
     if (a->yes)
         return EXIT_DONE;
-    table_init(&table, "NAME|ROLES|KEY|STATE|>ADDED|>REVOKED|RESOURCES");
+    table_init(&table, KEY_COLUMNS);
     cJSON_ArrayForEach(k, keys)
     {
         add_key_row(&table, k);
@@ -281,7 +326,9 @@ enum exit_status cmd_key(const struct arguments *a)
 {
     static const struct action actions[] = {
         {"list", "", 1, 1, key_list},
-        {"add", " NAME ROLE[,ROLE] KEY [RESOURCES]", 4, 5, key_add},
+        {"add", " NAME ROLE[,ROLE] KEY [RESOURCES [RESOURCES]]", 4, 6, key_add},
+        {"grant", " NAME RESOURCES", 3, 3, key_grant},
+        {"withdraw", " NAME RESOURCES", 3, 3, key_withdraw},
         {"revoke", " NAME|KEY", 2, 2, key_revoke},
         {"show", " FILE", 2, 2, key_show},
         {NULL, NULL, 0, 0, NULL},

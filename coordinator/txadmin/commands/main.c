@@ -208,16 +208,21 @@ static const struct command commands[] = {
      "With --kubernetes it writes no file, and prints all keys of an installation as Secrets:\n"
      "\n"
      "  txadmin keygen --kubernetes assent | kubectl create -f -"},
-    {"key", "list|add|revoke|show ...", 1, 5, "limit yes force ", "manage keys and their roles", cmd_key,
+    {"key", "list|add|grant|...", 1, 6, "limit yes force unless-withdrawn ", "manage keys and their roles",
+     cmd_key,
      "key list                            list the group's keys\n"
-     "key add NAME ROLE KEY [RESOURCES]   accept a key, or give an agent's key more RESOURCES\n"
+     "key add NAME ROLE KEY [RESOURCES]   accept a key, or give it more RESOURCES\n"
+     "key grant NAME RESOURCES            let a client send statements to RESOURCES, through their agents\n"
+     "key withdraw NAME RESOURCES         take that right away again\n"
      "key revoke NAME|KEY                 permanently revoke one key, or all keys of a name; asks first\n"
      "key show FILE                       print the public key of a key file; needs no coordinator\n"
      "\n"
-     "ROLE is client, agent, operator, observer or coordinator. RESOURCES are those that an agent may\n"
-     "serve, or *. Separate several with commas. Revoking a client's key rolls back its undecided\n"
-     "transactions. To replace a coordinator's key, add the new key under the same name, restart the\n"
-     "node with it, and then revoke the old key."},
+     "ROLE is client, agent, operator, observer or coordinator. RESOURCES are names, or * for all.\n"
+     "Separate several with commas. An agent may serve them, and a client may send them statements. A key\n"
+     "with both roles takes two lists, the agent's first. A client needs none for its own connections.\n"
+     "\n"
+     "Revoking a client's key rolls back its undecided transactions. To replace a coordinator's key, add\n"
+     "the new key under the same name, restart the node with it, and then revoke the old key."},
     {"node", "list|form|add|...", 1, 7, "wait nodes create ", "manage the nodes of the group", cmd_node,
      "node list [--wait]             list the nodes, the leader, and how far the others lag\n"
      "node form ADDRESS...           make these nodes members of one group; safe to repeat\n"
@@ -280,10 +285,12 @@ static const struct conf_key options[] = {
     {"name", CONF_STRING, &parsed.name, NULL, "NAME", "name of the key's owner", 0, 0, NULL},
     {"role", CONF_STRING, &parsed.role, NULL, "ROLE", "client, agent, operator, observer or coordinator", 0, 0,
      NULL},
-    {"resources", CONF_STRING, &parsed.resources, NULL, "LIST", "resources that an agent may serve, or *", 0, 0,
-     NULL},
+    {"resources", CONF_STRING, &parsed.resources, NULL, "LIST",
+     "what an agent may serve, or a client may send statements to; * is all", 0, 0, NULL},
     {"kubernetes", CONF_STRING, &parsed.kubernetes, NULL, "NAME", "print Secrets for the Helm release NAME", 0,
      0, NULL},
+    {"unless-withdrawn", CONF_BOOL, &parsed.unless_withdrawn, NULL, NULL,
+     "let key grant skip what was withdrawn, and a revoked key", 0, 0, NULL},
     {"create", CONF_BOOL, &parsed.create, NULL, NULL, "let node form start a new group", 0, 0, NULL},
     {"previous", CONF_STRING, &parsed.previous, NULL, "FILE",
      "fail if this backup is newer; - is standard input", 0, 0, NULL},

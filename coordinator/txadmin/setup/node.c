@@ -297,7 +297,7 @@ int setup_create_keys(const struct setup *s, struct tx_error *e)
              "%s\n%snode1 coordinator %s\nagent1 agent %s %s\nops operator %s\napp %s %s%s\n",
              s->is_temporary ? KEYS_FIRST_LINE : KEYS_FIRST_LINE "\n" KEYS_KEEPALIVE,
              s->has_witnesses ? KEYS_WITNESS "\n" : "", node, agent, s->resources, ops,
-             s->is_temporary ? "client,agent,operator" : "client", app, s->is_temporary ? " *" : "");
+             s->is_temporary ? "client,agent,operator" : "client", app, s->is_temporary ? " * *" : "");
     return setup_write_file(s, "keys", text, 0644, SETUP_SAME_OWNER, e);
 }
 

@@ -71,7 +71,7 @@ enum exit_status setup_extend_grant(const struct setup *s, const struct argument
         a, key_add_question(json_text(k, "name"), json_text(k, "roles"), json_text(k, "key"), s->resources));
 }
 
-/* Lets the agent's key serve databases that were added after the key was made. */
+/* Extends the agent's key and the application's to databases that were added after the keys were made. */
 static enum exit_status grant_resources(const struct setup *s, const struct arguments *a)
 {
     char path[SETUP_TEXT_SIZE] = "", key[KEY_TEXT_SIZE];
@@ -88,7 +88,9 @@ static enum exit_status grant_resources(const struct setup *s, const struct argu
         return status;
     status = setup_extend_grant(s, a, setup_find_key(json_member(answer, "keys"), key));
     cJSON_Delete(answer);
-    return status;
+    if (status != EXIT_DONE || *s->resources == '\0')
+        return status;
+    return request_run(a, key_grant_question("app", s->resources, true));
 }
 
 /* Returns whether the agent has connected to each of its databases, or failed to. Only reports that arrived

@@ -21,7 +21,7 @@ enum {
     KEEP_MS = 1000,         /* how long a service keeps a connection for the verdict */
     KEEP_IDLE_S = 2,        /* how long its server lets that session be idle */
     JOIN_TERMS = 15,        /* join terms for which a transaction's contexts are valid */
-    KEY_GRANT_LIMIT = 511,  /* bytes of a list of names: an agent's resources, or a service's callers */
+    KEY_GRANT_LIMIT = 511,  /* bytes of a list of names: a key's resources, or a service's callers */
     RANGE_LIMIT = 64,       /* ranges of sequence numbers in a message */
     REPORT_LIMIT = 256,     /* reports or tasks in a message */
     RESOURCE_LIMIT = 64,    /* resources of an agent */
@@ -37,6 +37,7 @@ enum {
     LOCK_GROUP_LIMIT = 100000, /* locks that all sessions together hold or wait for */
     VALUE_LIMIT = 65535,       /* parameters of a statement */
     MESSAGE_LIMIT = 1 << 20,   /* bytes of a message to or from a coordinator */
+    WORK_LIMIT = 4 << 20,      /* bytes of a WORK message, which can carry every client's grant */
     ROWS_LIMIT = 16 << 20,     /* bytes of a message between application and agent */
 };
 

@@ -461,10 +461,11 @@ struct wire_definition {
     const char *settings; /* NULL if and only if `kind` is NULL */
 };
 
-/* A client that may execute statements at an agent. */
+/* A client that may connect to an agent. */
 struct wire_client_key {
     const uint8_t *key; /* KEY_SIZE bytes */
     const char *name;
+    const char *statements; /* the resources to which it may send statements, for grant_has(); NULL: none */
 };
 
 struct wire_work {

@@ -94,7 +94,7 @@ struct wire_request {
     ROW(WIRE_CLOSED, "closed", nothing, MESSAGE_LIMIT)                                                       \
     ROW(WIRE_OUTCOME_IS, "outcome_is", outcome_is, MESSAGE_LIMIT)                                            \
     ROW(WIRE_LOCATED, "located", located, MESSAGE_LIMIT)                                                     \
-    ROW(WIRE_WORK, "work", work, MESSAGE_LIMIT)                                                              \
+    ROW(WIRE_WORK, "work", work, WORK_LIMIT)                                                                 \
     ROW(WIRE_ADMIN_REPLY, "admin_reply", admin, MESSAGE_LIMIT)                                               \
     ROW(WIRE_ROWS, "rows", rows, ROWS_LIMIT)                                                                 \
     ROW(WIRE_FINISHED, "finished", finished, MESSAGE_LIMIT)                                                  \

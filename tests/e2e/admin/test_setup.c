@@ -254,6 +254,17 @@ TEST(test_the_application_commits)
     assert_int_equal(world_sql_number(kit.bank[1], "SELECT balance FROM accounts"), 1010);
 }
 
+#define WITH_APP "eval \"$(grep '^  export' said)\"; app() { txadmin --identity \"$node/app.key\" \"$@\"; };"
+
+TEST(test_the_applications_key_gets_each_database_once)
+{
+    assert_command(WITH_APP "app exec --on bank_a,bank_b -c 'SELECT 1'", 0, "ommitted");
+    assert_command(WITH_APP "txadmin key withdraw app bank_a; setup;"
+                            "app exec --on bank_b -c 'SELECT 1'; app exec --on bank_a -c 'SELECT 1'",
+                   5, "txadmin key grant app bank_a");
+    assert_command(WITH_APP "txadmin key grant app bank_a", 0, "to bank_b,bank_a.");
+}
+
 #define WITNESS_TABLES \
     "SELECT count(*) FROM information_schema.tables WHERE table_schema = 'assent' AND table_name = 'witness'"
 

@@ -154,7 +154,8 @@ TEST(test_what_is_no_key)
     assert_admin(WORLD_ARGS("key", "add", "x", "observer", "no-key"), USAGE, "not a public key");
     assert_admin(WORLD_ARGS("key", "add", "x", "king", text), USAGE, "roles are");
     assert_admin(WORLD_ARGS("key", "add", "x", "agent", text), USAGE, "resources");
-    assert_admin(WORLD_ARGS("key", "add", "x", "client", text, "bank_a"), USAGE, "only the role agent");
+    assert_admin(WORLD_ARGS("key", "add", "x", "observer", text, "bank_a"), USAGE,
+                 "only the roles agent and client");
     assert_admin(WORLD_ARGS("key", "add", "x y", "client", text), USAGE, "");
     assert_admin(WORLD_ARGS("key", "revoke", "nobody", "--yes"), REFUSED, "no active key");
     assert_admin(WORLD_ARGS("key", "revoke", "guest"), USAGE, "--yes");
@@ -258,6 +259,43 @@ TEST(test_rotation)
     /* The name can then be used again. */
     assert_admin(WORLD_ARGS("key", "add", "watch", "operator", key_of("watch_3", text)), DONE, "watch");
     assert_admin(WORLD_ARGS("key", "revoke", "watch", "--yes"), DONE, text);
+}
+
+/* A keys file adds to a grant at each start, but does not undo a withdrawal. */
+TEST(test_a_grant_in_the_keys_file)
+{
+    char path[WORLD_PATH_SIZE], text[KEY_TEXT_SIZE];
+    FILE *f = fopen(world_keys(world, path), "a");
+
+    add_key("till", "till", "client", NULL);
+    fprintf(f, "till client %s bank_a,bank_b\n", key_of("till", text));
+    fclose(f);
+    restart();
+    assert_admin(WORLD_ARGS("key", "withdraw", "till", "bank_a"), DONE, "may now send statements to bank_b.");
+    restart();
+    assert_admin(WORLD_ARGS("key", "grant", "till", "jobs"), DONE, "may now send statements to bank_b,jobs.");
+    assert_true(audited("act=key_withdraw|statements=bank_a") > 0);
+}
+
+TEST(test_mistakes_with_grants)
+{
+    char text[KEY_TEXT_SIZE];
+
+    world_identity_make(world, "both", text);
+    assert_admin(WORLD_ARGS("key", "add", "both", "client,agent", text, "broker", "bank_a"), DONE,
+                 "may serve broker. It may send statements to bank_a.");
+    assert_admin(WORLD_ARGS("key", "add", "both", "client,agent", text, "broker", "jobs"), DONE,
+                 "may serve broker. It may send statements to bank_a,jobs.");
+    assert_admin(WORLD_ARGS("key", "add", "both", "client,agent", text, "broker", "jobs"), REFUSED,
+                 "already exists");
+    assert_admin(WORLD_ARGS("key", "list"), DONE, "STATEMENTS|bank_a,jobs");
+    assert_true(audited("act=key_add|resources=broker|statements=jobs") > 0);
+    assert_admin(WORLD_ARGS("key", "withdraw", "both", "bnak_a"), REFUSED, "no grant for bnak_a");
+    assert_admin(WORLD_ARGS("key", "withdraw", "client", "bank_a"), REFUSED, "Withdraw '*'");
+    assert_admin(WORLD_ARGS("key", "grant", "both", "a b"), REFUSED, "not a valid resource name");
+    assert_admin(WORLD_ARGS("key", "grant", "both", ""), REFUSED, "name the resources");
+    assert_admin(WORLD_ARGS("key", "grant", "agent", "bank_a"), REFUSED, "no active key with the role client");
+    assert_admin(WORLD_ARGS("key", "grant", "nobody", "bank_a", "--unless-withdrawn"), DONE, "no statements");
 }
 
 TEST(test_each_revoked_key_has_a_json_document)

@@ -66,20 +66,20 @@ static const struct {
     const char *command;
     bool acts;
 } commands[] = {
-    {"status", false},        {"transactions", false},   {"show", false},
-    {"resources", false},     {"sessions", false},       {"doctor", false},
-    {"nodes", false},         {"keys", false},           {"add_resource", true},
-    {"alter_resource", true}, {"remove_resource", true}, {"accept_resource", true},
-    {"drain_resource", true}, {"resume_resource", true}, {"abandon_resource", true},
-    {"test_resource", true},  {"resolve", true},         {"forget", true},
-    {"backup", true},         {"node_init", true},       {"node_add", true},
-    {"node_remove", true},    {"node_transfer", true},   {"key_add", true},
-    {"key_revoke", true},     {"doctor_page", false},    {"deadlocks", false},
-    {"look", false},          {"locks", false},          {"key_untold", false},
-    {"unlock", true},         {"point_create", true},    {"point_ledger", true},
-    {"snapshot_open", true},  {"snapshot_keep", true},   {"snapshot_close", true},
-    {"salvage", true},        {"confirm_restore", true}, {"history", false},
-    {"missing", false},
+    {"status", false},         {"transactions", false},   {"show", false},
+    {"resources", false},      {"sessions", false},       {"doctor", false},
+    {"nodes", false},          {"keys", false},           {"add_resource", true},
+    {"alter_resource", true},  {"remove_resource", true}, {"accept_resource", true},
+    {"drain_resource", true},  {"resume_resource", true}, {"abandon_resource", true},
+    {"test_resource", true},   {"resolve", true},         {"forget", true},
+    {"backup", true},          {"node_init", true},       {"node_add", true},
+    {"node_remove", true},     {"node_transfer", true},   {"key_add", true},
+    {"key_revoke", true},      {"key_grant", true},       {"key_withdraw", true},
+    {"doctor_page", false},    {"deadlocks", false},      {"look", false},
+    {"locks", false},          {"key_untold", false},     {"unlock", true},
+    {"point_create", true},    {"point_ledger", true},    {"snapshot_open", true},
+    {"snapshot_keep", true},   {"snapshot_close", true},  {"salvage", true},
+    {"confirm_restore", true}, {"history", false},        {"missing", false},
 };
 
 enum { VERBS = sizeof commands / sizeof *commands };

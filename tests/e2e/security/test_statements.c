@@ -1,5 +1,7 @@
 /* test_statements: who may execute what through an agent. It covers named statements, agents that allow none,
  * access to another client's branch, and added and revoked keys. */
+#include <unistd.h>
+
 #include "tests/lib/kits/directory_kit.h"
 #include "tests/lib/kits/keys_kit.h"
 
@@ -284,7 +286,7 @@ TEST(another_clients_branch)
     struct tx_error e;
     txn *t;
 
-    add_key("other", "other", "client", NULL);
+    add_key("other", "other", "client", "*");
     client = open_client_of(ANY);
     other = open_client("other");
     t = begin(client);
@@ -350,7 +352,7 @@ TEST(another_clients_work_after_a_restart)
 {
     tx_client *client, *other;
 
-    add_key("thief", "thief", "client", NULL);
+    add_key("thief", "thief", "client", "*");
     client = open_client_of(ANY);
     other = open_client("thief");
     work_after_a_restart(client, other, false);
@@ -442,6 +444,67 @@ static bool is_refused(void *t)
     return exec(t, ANY, "UPDATE accounts SET balance = balance - $2 WHERE id = $1", &e) != TX_OK;
 }
 
+TEST(a_key_reaches_only_its_resources)
+{
+    char conninfo[WORLD_PATH_SIZE], identity[WORLD_PATH_SIZE];
+    PGconn *conn = PQconnectdb(world_server_conninfo(bank, "app", conninfo));
+    tx_client *client;
+    struct tx_error e;
+    txn *t;
+
+    tx_client_close(open_client_of(ANY));
+    tx_client_close(open_client_of(NAMED));
+    add_key("shop", "shop", "client", "named");
+    client = open_client("shop");
+    assert_int_equal(exec_alone(client, NAMED, "@debit", &e), TX_OK);
+    assert_int_equal(exec_alone(client, ANY, "UPDATE accounts SET balance = 0 WHERE id = $1", &e), TX_EDENIED);
+    assert_non_null(strstr(e.msg, "txadmin key grant shop any"));
+    assert_admin(WORLD_ARGS("--identity", world_identity(world, "shop", identity), "exec", "--on", "any", "-c",
+                            "DELETE FROM accounts"),
+                 DENIED, "txadmin key grant shop any");
+    /* The program's own connection needs no grant. */
+    t = begin(client);
+    assert_int_equal(txn_enlist_pg(t, resources[ANY], conn, &e), TX_OK);
+    PQclear(PQexec(conn, "UPDATE accounts SET balance = balance - 10 WHERE id = 1"));
+    assert_int_equal(txn_exec(t, resources[NAMED], "@debit", 2, (const char *const[]){"2", "10"}, NULL, &e),
+                     TX_OK);
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_OK);
+    txn_free(t);
+    PQfinish(conn);
+    assert_balance(BALANCE - 20);
+    tx_client_close(client);
+}
+
+/* The agents' own role is no grant, and a change reaches open connections and open branches. */
+TEST(a_grant_comes_and_goes)
+{
+    tx_client *client;
+    struct tx_error e;
+    txn *t, *finished;
+
+    tx_client_close(open_client_of(ANY));
+    add_key("till", "till", "client,agent", "any");
+    client = open_client("till");
+    assert_int_equal(exec_alone(client, ANY, "SELECT $1", &e), TX_EDENIED);
+    assert_admin(WORLD_ARGS("key", "grant", "till", "any"), DONE, "till may now send statements to any.");
+    UNTIL (exec_alone(client, ANY, "SELECT $1", &e) == TX_OK, SETTLE_MS)
+        usleep(10000);
+    finished = begin(client);
+    assert_int_equal(
+        txn_exec(finished, "any", "UPDATE accounts SET balance = 0 WHERE id = 2", 0, NULL, NULL, &e), TX_OK);
+    t = begin(client);
+    assert_false(is_refused(t));
+    assert_admin(WORLD_ARGS("key", "withdraw", "till", "any"), DONE, "till may now send no statements");
+    UNTIL (exec(t, ANY, "SELECT $1", &e) == TX_EDENIED, SETTLE_MS)
+        usleep(10000);
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
+    assert_int_equal(txn_commit(finished, TXN_COMPLETED, &e), TX_OK);
+    txn_free(t);
+    txn_free(finished);
+    assert_balance(BALANCE);
+    tx_client_close(client);
+}
+
 /* The agent accepts a key as soon as it is added, and rejects it once it is revoked. */
 TEST(a_key_comes_and_goes)
 {
@@ -451,7 +514,7 @@ TEST(a_key_comes_and_goes)
     txn *t;
 
     tx_client_close(open_client_of(ANY));
-    add_key("guest", "guest", "client", NULL);
+    add_key("guest", "guest", "client", "*");
     client = open_client("guest");
     if (exec_alone(client, ANY, "SELECT $1", &e) != TX_OK)
         fail_msg("%s", e.msg);

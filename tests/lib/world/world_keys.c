@@ -87,6 +87,7 @@ static void make_everybody(struct world *w)
         memcpy(entry.key, i.public_key, KEY_SIZE);
         snprintf(entry.name, sizeof entry.name, "%s", everybody[n].who);
         snprintf(entry.grant, sizeof entry.grant, "%s", everybody[n].grant);
+        strcpy(entry.statements, (entry.roles & ROLE_CLIENT) != 0 ? "*" : "");
         key_entry_format(&entry, line, sizeof line);
         fprintf(f, "%s\n", line);
     }

@@ -1,4 +1,6 @@
 /* test_ledger_keys: the group's keys in the ledger, and what revoking a key does to its sessions. */
+#include <stdio.h>
+
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/ledger_kit.h"
 
@@ -237,6 +239,92 @@ TEST(test_granted_in_vain)
     assert_string_equal(kit_known(&k, 2)->grant, "");
     assert_string_equal(kit_known(&k, 3)->grant, "a");
     assert_null(kit_known(&k, 4));
+    kit_release(&k);
+}
+
+/* Returns what the key may do afterwards, also after a snapshot. */
+static const char *change(struct ledger_kit *k, uint8_t number, enum grant_change how, const char *resources)
+{
+    kit_apply(k, (struct record){
+                     .type = RECORD_STATEMENT_GRANT,
+                     .key = {.key = {number}, .name = "any", .grant = resources, .change = (uint8_t)how}});
+    kit_reload(k);
+    return kit_known(k, number)->statements.allowed;
+}
+
+TEST(test_statements_belong_to_the_name)
+{
+    struct ledger_kit k;
+
+    kit_init(&k);
+    kit_key(&k, 1, "shop", ROLE_CLIENT | ROLE_AGENT, "broker");
+    kit_key(&k, 2, "payroll", ROLE_CLIENT, "");
+    kit_key(&k, 3, "bank", ROLE_AGENT, "a");
+    assert_string_equal(change(&k, 1, GRANT_ADD, "a,b"), "a,b");
+    assert_string_equal(kit_known(&k, 1)->grant, "broker");
+    assert_string_equal(kit_known(&k, 2)->statements.allowed, "");
+    assert_string_equal(change(&k, 3, GRANT_ADD, "a"), "");
+    kit_key(&k, 4, "shop", ROLE_CLIENT | ROLE_AGENT, "broker");
+    assert_string_equal(change(&k, 4, GRANT_WITHDRAW, "a"), "b");
+    assert_string_equal(kit_known(&k, 1)->statements.allowed, "b");
+    kit_key(&k, 1, "shop", 0, NULL);
+    kit_key(&k, 4, "shop", 0, NULL);
+    kit_key(&k, 5, "shop", ROLE_CLIENT, "");
+    assert_string_equal(kit_known(&k, 5)->statements.allowed, ""); /* revoked keys bequeath nothing */
+    kit_release(&k);
+}
+
+TEST(test_an_offer_does_not_undo_a_withdrawal)
+{
+    struct ledger_kit k;
+
+    kit_init(&k);
+    kit_key(&k, 1, "shop", ROLE_CLIENT, "");
+    assert_string_equal(change(&k, 1, GRANT_OFFER, "a,b"), "a,b");
+    assert_string_equal(change(&k, 1, GRANT_WITHDRAW, "b,typo"), "a,b");
+    assert_string_equal(change(&k, 1, GRANT_WITHDRAW, "a,b"), "");
+    assert_string_equal(change(&k, 1, GRANT_OFFER, "*"), "");
+    assert_string_equal(change(&k, 1, GRANT_OFFER, "a,c,b"), "c");
+    assert_string_equal(change(&k, 1, GRANT_ADD, "a"), "c,a");
+    assert_string_equal(change(&k, 1, GRANT_ADD, "*"), "*");
+    assert_string_equal(change(&k, 1, GRANT_WITHDRAW, "a"), "*");
+    assert_string_equal(change(&k, 1, GRANT_WITHDRAW, "*"), "");
+    assert_string_equal(change(&k, 1, GRANT_OFFER, "d"), "");
+    kit_release(&k);
+}
+
+TEST(test_withdrawals_beyond_the_limit_stop_all_offers)
+{
+    char name[NAME_LIMIT + 1];
+    struct ledger_kit k;
+
+    kit_init(&k);
+    kit_key(&k, 1, "shop", ROLE_CLIENT, "");
+    for (int i = 0; i <= KEY_GRANT_LIMIT / NAME_LIMIT; i++) {
+        snprintf(name, sizeof name, "%0*d", NAME_LIMIT, i);
+        assert_string_equal(change(&k, 1, GRANT_ADD, name), name);
+        assert_string_equal(change(&k, 1, GRANT_WITHDRAW, name), "");
+    }
+    assert_string_equal(change(&k, 1, GRANT_OFFER, name), "");
+    kit_release(&k);
+}
+
+TEST(test_a_restore_point_keeps_the_grants)
+{
+    struct ledger *restored = ledger_new(GROUP);
+    struct ledger_kit k;
+    struct buf snapshot;
+
+    kit_init(&k);
+    kit_key(&k, 1, "shop", ROLE_CLIENT, "");
+    change(&k, 1, GRANT_ADD, "a");
+    buf_init(&snapshot);
+    ledger_snapshot(k.l, &snapshot);
+    ledger_snapshot_rewind(snapshot.data, 99);
+    assert_int_equal(ledger_restore(restored, snapshot.data, snapshot.len, NULL), 0);
+    assert_string_equal(ledger_get_named_key(restored, "shop")->statements.allowed, "a");
+    ledger_free(restored);
+    buf_release(&snapshot);
     kit_release(&k);
 }
 

@@ -34,7 +34,7 @@ FIXTURE(set_up)
         keys[i][0] = (uint8_t)i;
         keys[i][1] = (uint8_t)(i >> 8);
         keys[i][KEY_SIZE - 1] = 1;
-        list[i] = (struct wire_client_key){keys[i], i < 2 ? "shop" : "others"};
+        list[i] = (struct wire_client_key){keys[i], i < 2 ? "shop" : "others", NULL};
     }
 }
 

@@ -62,7 +62,7 @@ static int coordinate(struct fake_coordinator *k, const struct wire_message *in,
         return 0;
     for (int i = 0; i < CLIENTS; i++) {
         if ((x.keys_sent & 1U << i) != 0)
-            list[n++] = (struct wire_client_key){x.clients[i].self.public_key, names[i]};
+            list[n++] = (struct wire_client_key){x.clients[i].self.public_key, names[i], "*"};
     }
     *out = (struct wire_message){.type = WIRE_WORK};
     out->work = (struct wire_work){.group = FAKE_GROUP,

@@ -72,7 +72,8 @@ static const struct wire_task tasks[] = {
     {.kind = TASK_INSPECT, .id.sequence = 24, .resource = "bank_c", .text = "{}"}};
 static const struct wire_definition definitions[] = {
     {.name = "bank_d", .hash = 31, .kind = "redis", .settings = "host=d"}, {.name = "bank_e", .hash = 32}};
-static const struct wire_client_key clients[] = {{.key = (const uint8_t *)KEY_2, .name = "shop"}};
+static const struct wire_client_key clients[] = {{.key = (const uint8_t *)KEY_2, .name = "shop",
+    .statements = "bank_a"}};
 static const struct wire_standing standings[] = {{.generation = 33, .standing = STANDING_BEHIND}};
 
 /* The values are "a" and a null. The cells are the names "x" and "y", a value with a zero byte, and a null. */
@@ -245,6 +246,10 @@ static inline bool record_sample(enum record_type type, struct record *r)
     case RECORD_REVOKE_KEY:
     case RECORD_GRANT_KEY:
         *r = (struct record){.key = {.name = "agent", .roles = ROLE_AGENT, .grant = "bank_a"}};
+        memcpy(r->key.key, KEY_1, KEY_SIZE);
+        return true;
+    case RECORD_STATEMENT_GRANT:
+        *r = (struct record){.key = {.name = "shop", .grant = "bank_a", .change = GRANT_WITHDRAW}};
         memcpy(r->key.key, KEY_1, KEY_SIZE);
         return true;
     case RECORD_LOCK:

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "libtx/client/client.h"
 #include "libtx/libtx_participant.h"
@@ -486,6 +487,29 @@ TEST(refused_statement)
     assert_true(world_wait(KIT_SETTLE_MS, nothing_open, NULL));
     assert_int_equal(read_count(&total), 0);
     assert_int_equal(kit_receipts(&kit, "refused"), 0);
+}
+
+/* Returns TX_ESTATEMENT if the change has reached the participant. */
+static int try_subtract(struct tx_error *e)
+{
+    txn *t = kit_begin(client);
+    int rc = txn_exec(t, "shop", "subtract", 0, NULL, NULL, e);
+
+    txn_free(t);
+    return rc;
+}
+
+TEST(test_a_change_needs_a_grant)
+{
+    struct tx_error e;
+
+    kit_assert_admin(&kit, WORLD_ARGS("key", "withdraw", "client", "*"), 0, "no statements");
+    UNTIL (try_subtract(&e) == TX_EDENIED, KIT_SETTLE_MS)
+        usleep(10000);
+    assert_non_null(strstr(e.msg, "txadmin key grant client shop"));
+    kit_assert_admin(&kit, WORLD_ARGS("key", "grant", "client", "*"), 0, "");
+    UNTIL (try_subtract(&e) == TX_ESTATEMENT, KIT_SETTLE_MS)
+        usleep(10000);
 }
 
 TEST(votes)
