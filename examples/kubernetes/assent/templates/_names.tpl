@@ -56,9 +56,11 @@ labels:
 {{- if lookup "v1" "ConfigMap" .Release.Namespace "kube-root-ca.crt" }}true{{ end -}}
 {{- end }}
 
-{{/* Not empty if agents have something to serve. */}}
-{{- define "assent.hasAgents" -}}
-{{- if or .Values.databases (.Values.agents.settings).serve }}true{{ end -}}
+{{/* The resources that the agents serve, with commas. It is "*" if they do not fit into a key's list. */}}
+{{- define "assent.resources" -}}
+{{- $served := (.Values.agents.settings).serve | default "" | toString | nospace -}}
+{{- $names := append (.Values.databases | default dict | keys | sortAlpha) $served | compact | join "," -}}
+{{- gt (len $names) 511 | ternary "*" $names -}}
 {{- end }}
 
 {{/* The number of coordinators that run. */}}

@@ -133,7 +133,7 @@ topologySpreadConstraints:
         {{- $labels | nindent 8 }}
 {{- end }}
 
-{{/* (list $ ARGUMENTS): the specification of a pod that runs txadmin once, with the operator's key. */}}
+{{/* (list $ ARGUMENTS [ARGUMENTS]): a pod that runs txadmin with the operator's key, once for each list in turn. */}}
 {{- define "assent.txadminPod" -}}
 {{- $root := first . -}}
 {{ include "assent.pod" $root }}
@@ -142,25 +142,39 @@ affinity:
   {{- toYaml . | nindent 2 }}
 {{- end }}
 restartPolicy: Never
+{{- $txadmin := include "assent.txadminContainer" (list $root "txadmin" (index . 1)) }}
+{{- if gt (len .) 2 }}
+initContainers:
+  {{- $txadmin | nindent 2 }}
 containers:
-  - name: txadmin
-    {{- include "assent.container" $root | nindent 4 }}
-    command: [txadmin]
-    args:
-      {{- toYaml (last .) | nindent 6 }}
-    env:
-      - {name: ASSENT_IDENTITY, value: /etc/assent/operator.key}
-      - {name: ASSENT_TLS, value: {{ include "assent.tls" $root }}}
-    resources:
-      requests: {cpu: 10m, memory: 64Mi}
-      limits: {cpu: 500m, memory: 64Mi}
-    volumeMounts:
-      - {name: keys, mountPath: /etc/assent, readOnly: true}
+  {{- include "assent.txadminContainer" (list $root "then" (index . 2)) | nindent 2 }}
+{{- else }}
+containers:
+  {{- $txadmin | nindent 2 }}
+{{- end }}
 volumes:
   - name: keys
     secret:
       secretName: {{ include "assent.secretPrefix" $root }}-operator
       defaultMode: 288 # 0440
+{{- end }}
+
+{{/* (list $ NAME ARGUMENTS) */}}
+{{- define "assent.txadminContainer" -}}
+{{- $root := first . -}}
+- name: {{ index . 1 }}
+  {{- include "assent.container" $root | nindent 2 }}
+  command: [txadmin]
+  args:
+    {{- toYaml (last .) | nindent 4 }}
+  env:
+    - {name: ASSENT_IDENTITY, value: /etc/assent/operator.key}
+    - {name: ASSENT_TLS, value: {{ include "assent.tls" $root }}}
+  resources:
+    requests: {cpu: 10m, memory: 64Mi}
+    limits: {cpu: 500m, memory: 64Mi}
+  volumeMounts:
+    - {name: keys, mountPath: /etc/assent, readOnly: true}
 {{- end }}
 
 {{/* (list $ COMPONENT): lets Kubernetes evict one of the component's pods at a time. */}}

@@ -1,4 +1,4 @@
-{{- if include "assent.hasAgents" . -}}
+{{- if include "assent.resources" . -}}
 {{- $component := list . "agent" -}}
 apiVersion: apps/v1
 kind: Deployment

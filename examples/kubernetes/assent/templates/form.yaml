@@ -1,6 +1,6 @@
 {{- /*
-One Job makes all coordinators members of the group. It is not a hook: Helm would run that only after "--wait" has
-seen ready pods, and no pod is ready before the Job has run.
+One Job makes all coordinators members of the group, and then grants the agents' resources to the key "client". It is
+not a hook: Helm would run that only after "--wait" has seen ready pods, and no pod is ready before the Job has run.
 
 Only the Job FULLNAME-create may create a group. Helm keeps it, like the volumes, and a finished Job never runs again.
 So a rollback, a second installation or a tool that renders every change as an installation creates no second group.
@@ -38,7 +38,11 @@ An installation from a backup leaves that Job too, but runs it without --create.
 {{- $addresses := include "assent.addresses" (list . (include "assent.nodeCount" .)) -}}
 {{- $arguments := concat (list "node" "form" "--timeout=10min") ($creates | ternary (list "--create") list) (list $addresses) -}}
 {{- $metadata := include "assent.podMetadata" (list . "form") -}}
-{{- $pod := include "assent.txadminPod" (list . $arguments) -}}
+{{- $commands := list $arguments -}}
+{{- with include "assent.resources" . -}}
+  {{- $commands = append $commands (list "key" "grant" "--unless-withdrawn" "--timeout=10min" (print "--coordinators=" $addresses) "client" .) -}}
+{{- end -}}
+{{- $pod := include "assent.txadminPod" (prepend $commands .) -}}
 {{- if not .Values.stopped -}}
 apiVersion: batch/v1
 kind: Job

@@ -83,7 +83,9 @@ def pod_of(o):
 
 
 def container(rendered, kind):
-    (found,) = pod_of(one(rendered, kind))["spec"]["containers"]
+    """Returns the container that runs first."""
+    spec = pod_of(one(rendered, kind))["spec"]
+    (found,) = spec.get("initContainers", spec["containers"])
     return found
 
 
@@ -361,6 +363,17 @@ def test_a_restored_group_leaves_the_kept_job_too():
     rendered = render(RESTORE)
     assert not creates_group(rendered)
     assert one(rendered, "Job")["metadata"] == one(render(BASIC), "Job")["metadata"]
+
+
+@pytest.mark.parametrize("flags", [[], ["--is-upgrade"]])
+@pytest.mark.parametrize("values, granted", [
+    ({"databases": {"b": BANK, "a": BANK}}, "a,b"),
+    ({"databases": {"a": BANK}, "agents": {"settings": {"serve": "x, y"}}}, "a,x,y"),
+    ({"databases": {f"{n:063}": BANK for n in range(9)}}, "*"),
+])
+def test_the_job_grants_the_resources_to_the_client(values, granted, flags):
+    (last,) = pod_of(one(render(values, *flags), "Job"))["spec"]["containers"]
+    assert last["args"][:3] + last["args"][-2:] == ["key", "grant", "--unless-withdrawn", "client", granted]
 
 
 def test_a_changed_job_has_a_new_name():

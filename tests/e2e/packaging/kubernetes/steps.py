@@ -238,7 +238,7 @@ def test_all_volumes_lost(stage):
     def form_has_refused():
         new = [name for name, pod in get("pods", FORM).items()
                if pod["metadata"]["uid"] not in earlier and pod["status"]["phase"] == "Failed"]
-        logs = "".join(kubectl("logs", name) for name in new)
+        logs = "".join(kubectl("logs", "-c", "txadmin", name) for name in new)
         assert "creates no group" in logs or "--create" in logs, f"the Job has not refused: {logs}"
     upgrade()
     eventually(form_has_refused)
