@@ -14,6 +14,8 @@ import jakarta.jms.ConnectionFactory;
 import jakarta.jms.JMSException;
 import jakarta.jms.Message;
 import jakarta.jms.MessageListener;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -23,6 +25,7 @@ import java.util.stream.IntStream;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.EnumSource;
@@ -316,6 +319,33 @@ class ListenerTest {
                     Stage.txadmin("resource", "drain", "bank_m");
                     assertOneDelivery(broker);
                 }
+                awaitRow("order");
+            }));
+        }
+    }
+
+    /** This agent refuses all SQL, so the check must not need any. */
+    @Test
+    @SuppressWarnings("try")
+    void waitsForAnAgentWithNamedStatements(@TempDir Path folder) throws Exception {
+        Broker broker = Kind.ARTEMIS.broker();
+        Process agent = new ProcessBuilder(System.getenv("ASSENT_BUILD") + "/txagentd", "--config=/dev/null",
+                "--coordinators=" + System.getenv("ASSENT_COORDINATORS"), "--name=named",
+                "--listen=ipc://" + folder.resolve("socket"), "--resource.named=postgresql " + Stage.variable("BANK_A"),
+                "--identity=" + System.getenv("ASSENT_IDENTITY"), "--keys=" + System.getenv("ASSENT_KEYS"),
+                "--statements=" + Files.writeString(folder.resolve("statements"), "look = SELECT $1\n"))
+                .inheritIO().start();
+        try (AutoCloseable removal = () -> {
+            agent.destroy();
+            agent.waitFor();
+            Stage.txadmin("resource", "remove", "named", "--yes");
+        }) {
+            Stage.eventually("the agent is up", () -> Stage.txadmin("resources").matches("(?s).*named[^\n]* up .*"));
+            listen(application(broker, broker.url, true), queue).run(onceStarted(() -> {
+                work = text -> beans.getBean(Assent.class).transaction().execute("named", "@look", text);
+                Stage.txadmin("resource", "drain", "named");
+                assertOneDelivery(broker);
+                Stage.txadmin("resource", "resume", "named");
                 awaitRow("order");
             }));
         }

@@ -13,13 +13,14 @@ import java.util.concurrent.Callable;
 /** Finds the {@link Obstacle} behind an error of the backend. */
 final class Obstacles {
     private static final Set<Code> WITHOUT_AGENT = Set.of(Code.NOT_FOUND, Code.UNREACHABLE, Code.DENIED);
+    private static final String PROBE = "SELECT 1";
 
     private Obstacles() {}
 
-    /** Reports a remote statement that no agent has accepted. */
-    static void noteStatement(SharedBackend backend, String resource, AssentException error) {
+    /** Reports a remote statement that no agent has accepted. An agent with named statements would refuse any SQL. */
+    static void noteStatement(SharedBackend backend, String resource, String statement, AssentException error) {
         if (WITHOUT_AGENT.contains(error.code())) {
-            report(error, () -> probe(backend, resource).isEmpty());
+            report(error, () -> probe(backend, resource, statement.startsWith("@") ? statement : PROBE).isEmpty());
         }
     }
 
@@ -43,15 +44,15 @@ final class Obstacles {
 
     /** Returns false for a resource that is drained or unknown. A lasting refusal concerns only statements. */
     private static boolean isInService(SharedBackend backend, String resource) {
-        return probe(backend, resource).filter(AssentException::isRetryable).isEmpty();
+        return probe(backend, resource, PROBE).filter(AssentException::isRetryable).isEmpty();
     }
 
     /** Returns why no agent accepts a statement. Other errors do not count, because not every resource takes SQL. */
-    private static Optional<AssentException> probe(SharedBackend shared, String resource) {
+    private static Optional<AssentException> probe(SharedBackend shared, String resource, String statement) {
         return shared.use(backend -> {
             Txn probe = backend.begin(backend.transactionTimeout());
             try {
-                probe.execute(resource, "SELECT 1", List.of(), false);
+                probe.execute(resource, statement, List.of(), false);
                 return Optional.empty();
             } catch (AssentException e) {
                 return Optional.of(e).filter(error -> WITHOUT_AGENT.contains(error.code()));
