@@ -11,16 +11,16 @@
 
 enum {
     CROWD = 10000,
-    MAX_CONNECTIONS = 10100, /* per daemon; leaves room for the regular callers */
+    FEW_SLOTS = 300, /* a busy machine must fill them before the daemon closes the first silent connection */
     BEYOND = 500,
-    FILES = CROWD + BEYOND + 500,
+    FILES = CROWD + 500,
     GONE_MS = 30000, /* time for a daemon to drop thousands of mute connections */
     PER_KEY = 1000,  /* the default of max_lines_per_key */
     CLIENTS = 500,
     BATCH = 50, /* connections that fit into the kernel's queue of a port */
 };
 
-static struct sp crowd[CROWD + BEYOND];
+static struct sp crowd[CROWD];
 static SSL_CTX *credentials;
 
 /* Waits until the daemon has accepted all earlier connections. It closes one that begins like HTTP. */
@@ -67,7 +67,7 @@ static int held(void)
 {
     int n = 0;
 
-    for (int i = 0; i < CROWD + BEYOND; i++)
+    for (int i = 0; i < CROWD; i++)
         n += crowd[i].fd >= 0 && !sp_closed(&crowd[i]);
     return n;
 }
@@ -80,7 +80,7 @@ static bool none_is_held(void *arg)
 
 static void leave(void)
 {
-    for (int i = 0; i < CROWD + BEYOND; i++)
+    for (int i = 0; i < CROWD; i++)
         sp_close(&crowd[i]);
 }
 
@@ -91,20 +91,39 @@ FIXTURE(set_up)
     look_at_targets();
 }
 
-FIXTURE(open_group)
+static void open_with_slots(int slots)
 {
-    static const char *const agent[] = {"--scan_interval", "500ms", "--max_connections", "10100", NULL};
-    static const char *const coordinator[] = {"--max_connections", "10100", NULL};
+    static char text[8];
+    static const char *const agent[] = {"--scan_interval", "500ms", "--max_connections", text, NULL};
+    static const char *const coordinator[] = {"--max_connections", text, NULL};
     struct kit_options options = {.nodes = 1, .agent_flags = agent, .coordinator_flags = coordinator};
 
+    snprintf(text, sizeof text, "%d", slots);
     need_files(FILES);
     kit_open(&kit, "crowd", &options);
     find_targets();
-    for (int i = 0; i < CROWD + BEYOND; i++)
+    for (int i = 0; i < CROWD; i++)
         crowd[i].fd = -1;
 }
 
-SUITE(.open = open_group, .set_up = set_up);
+FIXTURE(open_group)
+{
+    open_with_slots(CROWD + 100); /* leaves room for the regular callers */
+}
+
+FIXTURE(open_small_group)
+{
+    open_with_slots(FEW_SLOTS);
+}
+
+static int close_group(void **state)
+{
+    (void)state;
+    leave();
+    return kit_close(&kit, test_has_failed());
+}
+
+SUITE(.open = open_group, .close = close_group, .set_up = set_up);
 
 static bool is_at_the_limit_of_a_key(void *arg)
 {
@@ -175,14 +194,15 @@ TEST(test_ten_thousand_speechless)
     kit_assert_sound(&kit);
 }
 
+SUITE(.open = open_small_group, .close = close_group, .set_up = set_up);
+
 TEST(test_more_than_there_is_room_for)
 {
     tx_client *old = kit_client(&kit);
 
     for (int i = 0; i < TARGETS; i++) {
-        come(&targets[i], CROWD + BEYOND, open_speechless);
-        /* If connecting was slow, the daemon has already closed the first connections. */
-        assert_in_range(held(), 1, MAX_CONNECTIONS + OWN_FILES);
+        come(&targets[i], FEW_SLOTS + BEYOND, open_speechless);
+        assert_in_range(held(), 1, FEW_SLOTS + OWN_FILES);
         assert_served(old);
         world_process_await(targets[i].process, "event=connections", KIT_SETTLE_MS);
         leave();
