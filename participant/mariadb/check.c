@@ -73,7 +73,7 @@ static const struct rm_remedy mariadb_connect_remedies[] = {
                       "authentication plugin of that user (ALTER USER ... IDENTIFIED WITH)"},
     {"Access denied",
      "put the user's password into the agent's password_file (or passfile, or MYSQL_PWD), and let the user "
-     "in from the agent's host; REQUIRE SSL needs ssl-ca=FILE"},
+     "in from the agent's host; with REQUIRE SSL, remove ssl=off"},
     {"", "start the server, or correct the settings (txadmin resource alter)"},
 };
 
@@ -90,7 +90,11 @@ void rm_mariadb_connect_remedy(struct rm *rm, const char *why, char out[TEXT_LIM
     /* An unknown user is denied, or fails in an authentication plugin that MySQL picks at random. */
     bool is_login = strstr(why, "Access denied") != NULL || strstr(why, "_password") != NULL;
 
-    if (is_login && strstr(remedy, "sql/setup-") == NULL)
+    if (strstr(why, "SSL") != NULL && !rm_mariadb_of(rm)->settings.tls)
+        snprintf(out, TEXT_LIMIT + 1,
+                 "the server offers TLS, but it fails; correct the server's TLS settings, or add ssl=off "
+                 "(txadmin resource alter)");
+    else if (is_login && strstr(remedy, "sql/setup-") == NULL)
         snprintf(out, TEXT_LIMIT + 1, "%s. If the user does not exist yet, %s", remedy,
                  rm_mariadb_of(rm)->dialect->receipt_remedy);
     else

@@ -48,6 +48,7 @@ static int settings_complete_tls(struct rm_mariadb_settings *s, const struct pai
     bool must_verify = s->ssl_verify && pairs_find(p, "ssl-verify") != NULL;
 
     s->tls = s->tls || s->ssl_ca != NULL || s->ssl_cert != NULL;
+    s->prefers_tls = s->prefers_tls || (s->host != NULL && pairs_find(p, "ssl") == NULL);
     if (!must_verify && s->ssl_key == NULL)
         return TX_OK;
     if (!s->tls && pairs_find(p, "ssl") != NULL)

@@ -17,7 +17,7 @@ struct rm_mariadb_settings {
     char *never_promoted; /* NULL: a replica may become the primary */
     unsigned port;
     bool tls, ssl_verify; /* TLS is required if the settings ask for it or for verification, or name a file */
-    bool prefers_tls;     /* counts if `tls` is false: use TLS if the server has it */
+    bool prefers_tls;     /* counts if `tls` is false: use TLS if the server has it, as by default over TCP */
     unsigned receipts_ms; /* receipts older than this are deleted */
 };
 

@@ -5,7 +5,11 @@
  * TLS in clear text, despite MYSQL_OPT_SSL_ENFORCE. So every TLS connection begins with verification on. The
  * library's first write is the request for TLS, which comes after that check and before the handshake. There
  * verification is switched off if the settings do not want it. If that step is ever missed, the connection is
- * only stricter. */
+ * only stricter.
+ *
+ * If TLS is only preferred and the server lacks it, the library goes on without. But caching_sha2_password
+ * would still take the connection for encrypted, and send the password in clear text. So the first write also
+ * takes that wish back. */
 #include "participant/mariadb/tls.h"
 
 #include <errno.h>
@@ -18,8 +22,11 @@
 
 #define SKIPS_VERIFICATION "assent_skips_verification"
 
+static bool is_observing;
+
 /* The library exports this for its trace plugins, but has no header for it. The reference is weak: with a
- * library that lacks it, the agent still links and starts, and verification stays on. */
+ * library that lacks it, the agent still links and starts. It then uses TLS only if the settings require it,
+ * and verification stays on. */
 __attribute__((weak)) int ma_pvio_register_callback(my_bool adds,
                                                     void (*callback)(int is_write, MYSQL *my,
                                                                      const unsigned char *bytes, size_t size));
@@ -33,15 +40,16 @@ static void tls_observe(int is_write, MYSQL *my, const unsigned char *bytes, siz
 
     (void)bytes;
     (void)size;
-    if (is_write && mysql_get_optionv(my, MARIADB_OPT_USERDATA, (char[]){SKIPS_VERIFICATION}, &mark) == 0 &&
-        mark != NULL)
-        mysql_options(my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &(my_bool){0});
+    if (!is_write || mysql_get_optionv(my, MARIADB_OPT_USERDATA, (char[]){SKIPS_VERIFICATION}, &mark) != 0 ||
+        mark == NULL)
+        return;
+    mysql_options(my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &(my_bool){0});
+    if ((my->server_capabilities & CLIENT_SSL) == 0)
+        mysql_options(my, MYSQL_OPT_SSL_ENFORCE, &(my_bool){0});
 }
 
 void rm_mariadb_tls_init(void)
 {
-    static bool is_observing;
-
     if (!is_observing && ma_pvio_register_callback != NULL)
         is_observing = ma_pvio_register_callback(1, tls_observe) == 0;
 }
@@ -60,14 +68,14 @@ int rm_mariadb_tls_check_key(const struct rm_mariadb_settings *s, struct tx_erro
 
 void rm_mariadb_tls_apply(MYSQL *my, const struct rm_mariadb_settings *s)
 {
-    my_bool tls = s->tls, tries_tls = s->tls || s->prefers_tls;
+    my_bool tls = s->tls, tries_tls = s->tls || (s->prefers_tls && is_observing);
 
     if (tls)
         mysql_ssl_set(my, s->ssl_key, s->ssl_cert, s->ssl_ca, NULL, NULL);
     /* Both are set without TLS too, because Connector/C 3.4 has them on by default. */
     mysql_options(my, MYSQL_OPT_SSL_ENFORCE, &tries_tls);
     mysql_options(my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &tls);
-    if (!tls || rm_mariadb_tls_verifies(s))
+    if (!tries_tls || rm_mariadb_tls_verifies(s))
         return;
     mysql_optionsv(my, MARIADB_OPT_USERDATA, SKIPS_VERIFICATION, my);
 }

@@ -318,6 +318,17 @@ TEST(test_mariadb_unverified)
                    "switch TLS on");
 }
 
+/* The user on `maria` requires TLS. */
+TEST(test_mariadb_uses_tls_if_the_server_offers_it)
+{
+    alter(maria, "127.0.0.1", "ssl=off");
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "maria"), FINDINGS, "Access denied");
+    assert_accepted(maria, "127.0.0.1", "");
+    alter(maria, "127.0.0.1", "ssl=off");
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "maria"), FINDINGS, "Access denied");
+    assert_accepted(maria_plain, "127.0.0.1", "");
+}
+
 /* For each resource, consecutive cases have different results, so that none passes on the old settings. The
  * user on `maria` requires TLS. */
 TEST(test_tls_parameters_of_other_drivers)
