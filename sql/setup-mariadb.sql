@@ -4,17 +4,21 @@
 --   mariadb --init-command="SET @applications = 'app, billing', @databases = 'bank'" < setup-mariadb.sql
 --
 -- Variables, all of them text:
---   agent         the agent's user, as in GRANT                              [assent_agent@localhost]
+--   agent         the agent's user, as in GRANT        [the account of assent_agent, or else assent_agent@localhost]
 --   applications  users that prepare branches on their own connections,
 --                 as in GRANT, separated by commas                           [none]
 --   databases     databases in which applications execute statements
 --                 through the agent, separated by commas                     [none]
+--   regrant       on: grants the optional rights again, also those that you have revoked. Otherwise the agent gets
+--                 CONNECTION ADMIN and the tables of performance_schema only at its account's first run, and
+--                 the rights on one of `databases` only while it has none there  [off]
 --   witness       on: creates the table assent.witness, with which the
 --                 coordinators notice that they started from an old image    [on if the server has no receipts yet]
 --                 If the server refuses the table, the script does everything else, and fails only if you have set this.
 --
--- The agent's user is created without a password. Give it one with ALTER USER … IDENTIFIED BY, or use unix_socket.
--- If the server validates passwords, create the user yourself first.
+-- A new agent's user cannot log in. Give it a password with ALTER USER … IDENTIFIED BY, or use unix_socket. If the
+-- server validates passwords, create the user yourself first. An existing user keeps its password. The script drops a
+-- second account of the agent that needs no password, unless a session uses it.
 --
 -- Receipts: each branch writes a row as its last statement before XA PREPARE. So everybody can see the row if and only
 -- if the branch is committed, which makes it the proof of the branch's outcome. Never delete rows by hand. The agent
@@ -30,10 +34,11 @@
 /*!80000 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server is MySQL. Run setup-mysql.sql' */;
 
 -- Override the server's settings that would refuse or change these statements.
-SET sql_select_limit = 1000000, sql_big_selects = 1;
+SET sql_select_limit = 1000000, sql_big_selects = 1, group_concat_max_len = 1000000;
 SET sql_mode = REGEXP_REPLACE(@@sql_mode, 'ORACLE|EMPTY_STRING_IS_NULL', 'NO_ENGINE_SUBSTITUTION');
+-- Otherwise GRANT would create a missing user, without a password.
+SET sql_mode = CONCAT(@@sql_mode, ',NO_AUTO_CREATE_USER');
 
-SET @agent = COALESCE(@agent, 'assent_agent@localhost');
 SET @applications = COALESCE(@applications, '');
 SET @databases = COALESCE(@databases, '');
 
@@ -73,37 +78,120 @@ BEGIN NOT ATOMIC
     DECLARE rest TEXT CHARACTER SET utf8mb4 DEFAULT @databases;
     DECLARE name TEXT CHARACTER SET utf8mb4;
     DECLARE backslash TEXT CHARACTER SET utf8mb4 DEFAULT CHAR(92);
-    DECLARE EXIT HANDLER FOR 1819 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
-        'This server validates passwords. Create the agent''s user with a password, then run this script again';
-    EXECUTE IMMEDIATE CONCAT('CREATE USER IF NOT EXISTS ', @agent);
+    DECLARE quoting TEXT CHARACTER SET utf8mb4 DEFAULT CONCAT('[ `"', CHAR(39, 92, 92 USING utf8mb4), ']');
+    DECLARE agent_user, agent_host VARBINARY(1024);
+    DECLARE grants_all BOOL;
+    DECLARE prepared_databases MEDIUMTEXT CHARACTER SET ascii;
+    DECLARE is_agents, is_agent_safe BOOL DEFAULT FALSE;
+    -- The accounts that suit the agent best come first. An account is open if it needs no password or certificate.
+    DECLARE accounts CURSOR FOR
+        SELECT User, Host, CONCAT('`', REPLACE(User, '`', '``'), '`@`', REPLACE(Host, '`', '``'), '`') AS account,
+               COALESCE(JSON_VALUE(Priv, '$.plugin'), '') IN ('', 'mysql_native_password')
+                   AND COALESCE(JSON_VALUE(Priv, '$.authentication_string'), '') = ''
+                   AND COALESCE(JSON_VALUE(Priv, '$.ssl_type'), 0) < 2 AS is_open,
+               (User, Host) IN (SELECT User, Host FROM mysql.tables_priv WHERE Db = 'assent' AND Table_name = 'receipt'
+                                AND FIND_IN_SET('Delete', Table_priv)) AS is_prepared
+        FROM mysql.global_priv
+        WHERE Host <> ''
+        ORDER BY is_open, JSON_VALUE(Priv, '$.authentication_string') <=> 'invalid', is_prepared DESC,
+                 Host <> 'localhost', Host;
+    DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
+
+    -- Prefers an existing account, because a new one for localhost would hide it.
+    FOR a IN accounts DO
+        SET @agent = COALESCE(@agent, IF(a.User = 'assent_agent', a.account, NULL));
+    END FOR;
+    SET @agent = COALESCE(@agent, 'assent_agent@localhost');
+    -- Finds the account that @agent names, however that is quoted. Only its user's name is case-sensitive.
+    SET name = REGEXP_REPLACE(@agent, quoting, '');
+    SELECT User, Host INTO agent_user, agent_host
+    FROM (SELECT User, Host, REGEXP_REPLACE(CONVERT(CONCAT(User, '@', Host) USING utf8mb4), quoting, '') AS account
+          FROM mysql.global_priv) AS each_account
+    WHERE HEX(LOWER(account)) IN (HEX(LOWER(name)), HEX(LOWER(CONCAT(name, '@%'))))
+    ORDER BY HEX(account) IN (HEX(name), HEX(CONCAT(name, '@%'))) DESC
+    LIMIT 1;
+    FOR a IN accounts DO
+        SET is_agent_safe = is_agent_safe OR ((a.User, a.Host) <=> (agent_user, agent_host) AND NOT a.is_open);
+    END FOR;
+
+    -- Drops the agent's open accounts, but only if it had a safe one before this run. Otherwise it may depend on them.
+    -- A lock would not do, because the locked account would still hide the safe one.
+    SET @assent_dropped = NULL, @assent_open = NULL;
+    FOR a IN accounts DO
+        SET is_agents = (a.User, a.Host) <=> (agent_user, agent_host) OR a.is_prepared AND (
+            a.User = COALESCE(agent_user, CAST(SUBSTRING_INDEX(name, '@', 1) AS BINARY))
+            OR (a.User, a.Host) = ('assent_agent', 'localhost'));
+        IF a.is_open AND is_agents AND is_agent_safe AND NOT EXISTS (
+            SELECT 1
+            FROM (SELECT CAST(USER AS BINARY) AS who, CAST(REGEXP_REPLACE(HOST, ':[0-9]+$', '') AS BINARY) AS origin
+                  FROM information_schema.PROCESSLIST) AS sessions
+            WHERE who = a.User AND origin LIKE a.Host AND (who, origin) <> (agent_user, agent_host))
+        THEN
+            EXECUTE IMMEDIATE CONCAT('DROP USER ', a.account);
+            SET @assent_dropped = CONCAT_WS(', ', @assent_dropped, a.account);
+        ELSEIF a.is_open AND is_agents THEN
+            SET @assent_open = CONCAT_WS(', ', @assent_open, a.account);
+        END IF;
+    END FOR;
+
+    -- No password matches this hash.
+    IF agent_user IS NULL THEN
+        BEGIN
+            DECLARE EXIT HANDLER FOR 1290, 1819 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
+                'This server validates passwords. Create the agent''s user with a password, then run this script again';
+            EXECUTE IMMEDIATE CONCAT('CREATE USER IF NOT EXISTS ', @agent,
+                                     ' IDENTIFIED VIA mysql_native_password USING ''invalid''');
+        END;
+    END IF;
+
+    -- Recognizes an earlier run by the right to delete receipts, which the account or one of its roles has. The names
+    -- of the databases in which they have any right are hexadecimal, and without the backslashes of patterns.
+    SELECT COALESCE(LOWER(@regrant) = 'on', FALSE) OR NOT COALESCE(MAX(deletes_receipts), FALSE),
+           COALESCE(GROUP_CONCAT(DISTINCT HEX(REPLACE(Db, CHAR(92 USING utf8mb4), ''))), '')
+    INTO grants_all, prepared_databases
+    FROM (SELECT User, Host, Db, FALSE AS deletes_receipts FROM mysql.db
+          UNION ALL SELECT User, Host, Db, FALSE FROM mysql.procs_priv
+          UNION ALL SELECT User, Host, Db,
+                           Db = 'assent' AND Table_name = 'receipt' AND FIND_IN_SET('Delete', Table_priv)
+                    FROM mysql.tables_priv) AS rights
+    WHERE (User, Host) = (agent_user, agent_host)
+       OR (User, Host) IN (SELECT Role, '' FROM mysql.roles_mapping WHERE (User, Host) = (agent_user, agent_host));
     BEGIN
         DECLARE EXIT HANDLER FOR 1045, 1227, 1698 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
             'The agent needs PROCESS. Run the setup as a user who has that right and may grant it';
         EXECUTE IMMEDIATE CONCAT('GRANT PROCESS ON *.* TO ', @agent);
     END;
-    BEGIN
-        DECLARE CONTINUE HANDLER FOR 1045, 1227, 1698 BEGIN END;
-        EXECUTE IMMEDIATE CONCAT('GRANT CONNECTION ADMIN ON *.* TO ', @agent);
-    END;
-    -- These show who waits for a metadata lock, if performance_schema is on. The agent also works without them.
-    BEGIN
-        DECLARE CONTINUE HANDLER FOR 1044, 1142, 1146 BEGIN END;
-        EXECUTE IMMEDIATE CONCAT('GRANT SELECT ON performance_schema.metadata_locks TO ', @agent);
-        EXECUTE IMMEDIATE CONCAT('GRANT SELECT ON performance_schema.threads TO ', @agent);
-    END;
+    -- The two tables show who waits for a metadata lock, if performance_schema is on.
+    IF grants_all THEN
+        BEGIN
+            DECLARE CONTINUE HANDLER FOR 1044, 1045, 1142, 1146, 1227, 1698 BEGIN END;
+            EXECUTE IMMEDIATE CONCAT('GRANT CONNECTION ADMIN ON *.* TO ', @agent);
+            EXECUTE IMMEDIATE CONCAT('GRANT SELECT ON performance_schema.metadata_locks TO ', @agent);
+            EXECUTE IMMEDIATE CONCAT('GRANT SELECT ON performance_schema.threads TO ', @agent);
+        END;
+    END IF;
+    WHILE rest <> '' DO
+        SET name = TRIM(SUBSTRING_INDEX(rest, ',', 1));
+        IF grants_all OR NOT FIND_IN_SET(CONVERT(HEX(REPLACE(name, backslash, '')) USING ascii), prepared_databases)
+        THEN
+            -- GRANT takes a database's name as a pattern.
+            SET name = REPLACE(REPLACE(name, '`', '``'), backslash, REPEAT(backslash, 2));
+            SET name = REPLACE(REPLACE(name, '_', CONCAT(backslash, '_')), '%', CONCAT(backslash, '%'));
+            EXECUTE IMMEDIATE CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE, CREATE TEMPORARY TABLES ON `',
+                                     name, '`.* TO ', @agent);
+        END IF;
+        SET rest = IF(LOCATE(',', rest) = 0, '', SUBSTRING(rest, LOCATE(',', rest) + 1));
+    END WHILE;
+    -- This follows the optional rights, so that a run that has failed before does not count.
     EXECUTE IMMEDIATE CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE ON assent.receipt TO ', @agent);
     EXECUTE IMMEDIATE CONCAT('GRANT EXECUTE ON PROCEDURE assent.binlog_status TO ', @agent);
     IF @applications <> '' THEN
-        EXECUTE IMMEDIATE CONCAT('GRANT SELECT, INSERT ON assent.receipt TO ', @applications);
+        BEGIN
+            DECLARE EXIT HANDLER FOR 1133 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
+                'One of the applications has no account on this server. Create it, then run this script again';
+            EXECUTE IMMEDIATE CONCAT('GRANT SELECT, INSERT ON assent.receipt TO ', @applications);
+        END;
     END IF;
-    WHILE rest <> '' DO
-        -- GRANT takes a database's name as a pattern.
-        SET name = REPLACE(REPLACE(TRIM(SUBSTRING_INDEX(rest, ',', 1)), '`', '``'), backslash, REPEAT(backslash, 2));
-        SET name = REPLACE(REPLACE(name, '_', CONCAT(backslash, '_')), '%', CONCAT(backslash, '%'));
-        EXECUTE IMMEDIATE CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE, CREATE TEMPORARY TABLES ON `', name,
-                                 '`.* TO ', @agent);
-        SET rest = IF(LOCATE(',', rest) = 0, '', SUBSTRING(rest, LOCATE(',', rest) + 1));
-    END WHILE;
     -- This comes last, so that a refusal stops nothing else. DDL cannot be rolled back, so the handler drops a new table.
     IF @assent_witness THEN
         BEGIN
@@ -139,9 +227,15 @@ SELECT IF(@assent_had_witness, CONCAT('Setup left the table assent.witness as it
 FROM DUAL
 WHERE @assent_witness_problem IS NOT NULL;
 
+SELECT CONCAT('Setup has dropped ', @assent_dropped, ', which needed no password. The agent''s account is ', @agent)
+       AS note
+FROM DUAL
+WHERE @assent_dropped IS NOT NULL;
+
 -- Prepared branches survive a crash only if every commit is forced to disk.
 SELECT CASE
            WHEN @@innodb_flush_log_at_trx_commit NOT IN (1, 3) THEN 'set innodb_flush_log_at_trx_commit = 1'
            WHEN @@log_bin AND @@sync_binlog <> 1 THEN 'set sync_binlog = 1'
+           WHEN @assent_open IS NOT NULL THEN CONCAT('set a password for ', @assent_open)
            ELSE 'ready'
        END AS next;

@@ -5,11 +5,14 @@
 --   mysql --init-command="SET @applications = 'app, billing', @databases = 'bank'" < setup-mysql.sql
 --
 -- Variables, all of them text:
---   agent         the agent's user, as in GRANT                              [assent_agent@localhost]
+--   agent         the agent's user, as in GRANT        [the account of assent_agent, or else assent_agent@localhost]
 --   applications  users that prepare branches on their own connections,
 --                 as in GRANT, separated by commas                           [none]
 --   databases     databases in which applications execute statements
 --                 through the agent, separated by commas                     [none]
+--   regrant       on: grants the optional rights again, also those that you have revoked. Otherwise the agent gets
+--                 CONNECTION_ADMIN and the lock tables of performance_schema only at its account's first run, and
+--                 the rights on one of `databases` only while it has none there  [off]
 --   witness       on: creates the table assent.witness, with which the
 --                 coordinators notice that they started from an old image    [on if the server has no receipts yet]
 --                 If the server refuses the table, the script does everything else, and fails only if you have set this.
@@ -32,9 +35,8 @@
 /*M! SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server is MariaDB. Run setup-mariadb.sql' */;
 
 -- Override the server's settings that would refuse or change these statements.
-SET sql_select_limit = 1000000, sql_big_selects = 1;
+SET sql_select_limit = 1000000, sql_big_selects = 1, group_concat_max_len = 1000000;
 
-SET @agent = COALESCE(@agent, 'assent_agent@localhost');
 SET @applications = COALESCE(@applications, '');
 SET @databases = COALESCE(@databases, '');
 
@@ -50,6 +52,15 @@ SET @applications = IF(CHARSET(@assent_typed) = 'latin1' AND HEX(@assent_utf8) =
 SET @assent_typed = @databases, @assent_utf8 = CONVERT(CAST(@databases AS BINARY) USING utf8mb4);
 SET @databases = IF(CHARSET(@assent_typed) = 'latin1' AND HEX(@assent_utf8) = HEX(@assent_typed),
                     @assent_utf8, CONVERT(@assent_typed USING utf8mb4));
+
+-- Prefers an existing account, because a new one for localhost would hide it.
+SET @agent = COALESCE(@agent, (
+    SELECT CONVERT(CONCAT('assent_agent@`', REPLACE(Host, '`', '``'), '`') USING utf8mb4)
+    FROM mysql.user
+    WHERE User = 'assent_agent'
+    ORDER BY Host IN (SELECT Host FROM mysql.tables_priv WHERE User = 'assent_agent' AND Db = 'assent') DESC,
+             Host <> 'localhost', Host
+    LIMIT 1), 'assent_agent@localhost');
 
 -- A server that has no receipts yet is a new installation. txadmin setup knows better, and sets @new_installation.
 SET @assent_witness = COALESCE(LOWER(@witness) = 'on', LOWER(@new_installation) = 'on', NOT EXISTS
@@ -94,6 +105,11 @@ CREATE PROCEDURE assent.setup(agent TEXT CHARACTER SET utf8mb4, applications TEX
 BEGIN
     DECLARE name TEXT CHARACTER SET utf8mb4;
     DECLARE backslash TEXT CHARACTER SET utf8mb4 DEFAULT CHAR(92);
+    DECLARE quoting TEXT CHARACTER SET utf8mb4 DEFAULT CONCAT('[ `"', CHAR(39, 92, 92 USING utf8mb4), ']');
+    DECLARE agent_user, agent_host VARBINARY(1024);
+    DECLARE grants_all BOOL;
+    DECLARE prepared_databases MEDIUMTEXT CHARACTER SET ascii;
+    DECLARE CONTINUE HANDLER FOR NOT FOUND BEGIN END;
     DECLARE EXIT HANDLER FOR 1410 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
         'One of the applications has no account on this server. Create it, then run this script again';
 
@@ -104,6 +120,29 @@ BEGIN
         CALL assent.setup_execute(CONCAT('CREATE USER ', agent, ' IDENTIFIED BY ''AZaz09-+',
                                          TO_BASE64(RANDOM_BYTES(18)), ''''));
     END;
+
+    -- Finds the account that `agent` names, however that is quoted. Only its user's name is case-sensitive.
+    SET name = REGEXP_REPLACE(agent, quoting, '');
+    SELECT User, Host INTO agent_user, agent_host
+    FROM (SELECT User, Host, REGEXP_REPLACE(CONVERT(CONCAT(User, '@', Host) USING utf8mb4), quoting, '') AS account
+          FROM mysql.user) AS each_account
+    WHERE HEX(LOWER(account)) IN (HEX(LOWER(name)), HEX(LOWER(CONCAT(name, '@%'))))
+    ORDER BY HEX(account) IN (HEX(name), HEX(CONCAT(name, '@%'))) DESC
+    LIMIT 1;
+
+    -- Recognizes an earlier run by the right to delete receipts, which the account or one of its roles has. The names
+    -- of the databases in which they have any right are hexadecimal, and without the backslashes of patterns.
+    SELECT COALESCE(LOWER(@regrant) = 'on', FALSE) OR NOT COALESCE(MAX(deletes_receipts), FALSE),
+           COALESCE(GROUP_CONCAT(DISTINCT HEX(REPLACE(Db, CHAR(92 USING utf8mb4), ''))), '')
+    INTO grants_all, prepared_databases
+    FROM (SELECT User, Host, Db, FALSE AS deletes_receipts FROM mysql.db
+          UNION ALL SELECT User, Host, Db, FALSE FROM mysql.procs_priv
+          UNION ALL SELECT User, Host, Db,
+                           Db = 'assent' AND Table_name = 'receipt' AND FIND_IN_SET('Delete', Table_priv)
+                    FROM mysql.tables_priv) AS rights
+    WHERE (User, Host) = (agent_user, agent_host)
+       OR (User, Host) IN (SELECT FROM_USER, FROM_HOST FROM mysql.role_edges
+                           WHERE (TO_USER, TO_HOST) = (agent_user, agent_host));
     -- Name the missing right, because the server's error does not.
     BEGIN
         DECLARE EXIT HANDLER FOR 1045, 1227, 1698 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
@@ -115,33 +154,40 @@ BEGIN
             'The agent needs PROCESS. Run the setup as a user who has that right and may grant it';
         CALL assent.setup_execute(CONCAT('GRANT PROCESS ON *.* TO ', agent));
     END;
-    BEGIN
-        DECLARE CONTINUE HANDLER FOR 1045, 1227, 1698 BEGIN END;
-        CALL assent.setup_execute(CONCAT('GRANT CONNECTION_ADMIN ON *.* TO ', agent));
-    END;
-    CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.data_lock_waits TO ', agent));
-    CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.data_locks TO ', agent));
-    CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.metadata_locks TO ', agent));
-    CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.threads TO ', agent));
+    IF grants_all THEN
+        BEGIN
+            DECLARE CONTINUE HANDLER FOR 1045, 1227, 1698 BEGIN END;
+            CALL assent.setup_execute(CONCAT('GRANT CONNECTION_ADMIN ON *.* TO ', agent));
+        END;
+        CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.data_lock_waits TO ', agent));
+        CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.data_locks TO ', agent));
+        CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.metadata_locks TO ', agent));
+        CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.threads TO ', agent));
+    END IF;
+    WHILE rest <> '' DO
+        SET name = TRIM(SUBSTRING_INDEX(rest, ',', 1));
+        IF grants_all OR NOT FIND_IN_SET(CONVERT(HEX(REPLACE(name, backslash, '')) USING ascii), prepared_databases)
+        THEN
+            -- GRANT takes a database's name as a pattern, unless partial_revokes is on.
+            IF NOT @@partial_revokes THEN
+                SET name = REPLACE(name, backslash, CONCAT(backslash, backslash));
+                SET name = REPLACE(REPLACE(name, '_', CONCAT(backslash, '_')), '%', CONCAT(backslash, '%'));
+            END IF;
+            CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON `',
+                                             REPLACE(name, '`', '``'), '`.* TO ', agent));
+        END IF;
+        SET rest = IF(LOCATE(',', rest) = 0, '', SUBSTRING(rest, LOCATE(',', rest) + 1));
+    END WHILE;
     CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.replication_connection_configuration TO ',
                                      agent));
     CALL assent.setup_execute(CONCAT('GRANT SELECT ON performance_schema.replication_applier_global_filters TO ',
                                      agent));
+    -- This follows the optional rights, so that a run that has failed before does not count.
     CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE ON assent.receipt TO ', agent));
     CALL assent.setup_execute(CONCAT('GRANT EXECUTE ON PROCEDURE assent.binlog_status TO ', agent));
     IF applications <> '' THEN
         CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT ON assent.receipt TO ', applications));
     END IF;
-    WHILE rest <> '' DO
-        SET name = REPLACE(TRIM(SUBSTRING_INDEX(rest, ',', 1)), '`', '``');
-        -- GRANT takes a database's name as a pattern, unless partial_revokes is on.
-        IF NOT @@partial_revokes THEN
-            SET name = REPLACE(name, backslash, CONCAT(backslash, backslash));
-            SET name = REPLACE(REPLACE(name, '_', CONCAT(backslash, '_')), '%', CONCAT(backslash, '%'));
-        END IF;
-        CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON `', name, '`.* TO ', agent));
-        SET rest = IF(LOCATE(',', rest) = 0, '', SUBSTRING(rest, LOCATE(',', rest) + 1));
-    END WHILE;
     -- This comes last, so that a refusal stops nothing else. DDL cannot be rolled back, so the handler drops a new table.
     IF @assent_witness THEN
         BEGIN

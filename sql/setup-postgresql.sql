@@ -11,9 +11,9 @@
 -- Variables:
 --   agent         name of the agent's role                              [assent_agent]
 --   applications  roles that prepare transactions, separated by commas  [none]
---   inherit       on: statements that applications send through the agent run with the applications' rights;
---                 off: they get these rights only after SET ROLE
---                                                                       [on for a new role, else unchanged]
+--   regrant       on: grants the optional rights again, also those that you have revoked. Otherwise the agent gets
+--                 pg_read_all_stats, pg_signal_backend and pg_use_reserved_connections only with its first database
+--                 on this server, and pg_create_restore_point() only at the first run in a database  [off]
 --   keepalive     on: the server ends the sessions of an agent that it cannot reach for 5 s. That frees the rows
 --                 of a lost machine, but a cut of 5 s also ends a healthy agent's open branches. Use this role
 --                 for nothing that reads slowly, such as a dump       [off, which changes nothing]
@@ -27,9 +27,6 @@
 -- by SET ROLE (PostgreSQL manual, "COMMIT PREPARED"). So this script makes the agent's role a member of every
 -- application's role, and the agent does not need to be a superuser. The agent itself owns what it prepares for remote
 -- branches.
---
--- So inherit=off restricts no client. While the agent's setting statements is any, every client's key can become each
--- of these roles, with SET ROLE or txadmin exec --role. For an agent that only finishes branches, set statements = none.
 --
 -- The role gets no password here. Set one with \password and put it into ~/.pgpass of the agent's user, or allow the
 -- role by another method in pg_hba.conf (peer, cert, scram-sha-256).
@@ -47,6 +44,10 @@
 \else
     \set keepalive off
 \endif
+\if :{?regrant}
+\else
+    \set regrant off
+\endif
 
 -- Makes every name below refer to PostgreSQL's own objects. Otherwise a function or operator that somebody has created
 -- in the schema public could match its arguments better, and would run with your rights.
@@ -56,18 +57,33 @@ SET search_path = pg_catalog, pg_temp;
 SET client_min_messages = warning;
 SET exit_on_error = off;
 
--- An existing role keeps its attributes, unless a variable says otherwise.
-SELECT NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent') AS set_inherit,
-       current_setting('server_version_num')::int >= 160000 AS membership_options,
+SELECT current_setting('server_version_num')::int >= 160000 AS membership_options,
        current_setting('is_superuser') AS superuser,
        :'keepalive'::boolean AS set_keepalive,
        has_function_privilege('pg_read_file(text)', 'EXECUTE') AS reads_files
 \gset
+
+-- Stops before the role gets rights that the caller means to withhold. An existing role keeps its attributes.
 \if :{?inherit}
-    \set set_inherit on
-\else
-    \set inherit on
+    SELECT $$DO $do$BEGIN RAISE 'inherit=off is no longer supported, because any client could undo it with SET ROLE'
+             USING HINT = 'Leave it out. Restrict clients with the grants of their keys, or with named statements.';
+             END$do$ $$
+    WHERE NOT :'inherit'::boolean AND NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent' AND NOT rolinherit)
+    \gexec
 \endif
+
+-- Recognizes an earlier run by the agent's rights in the schema assent. Of another database, the catalog shows only
+-- that the agent has a right on some function.
+SELECT :'regrant'::boolean OR count(*) FILTER (WHERE is_here) = 0 AS grants_in_database,
+       :'regrant'::boolean OR count(*) FILTER (WHERE coalesce(is_here, classid = 'pg_proc'::regclass)) = 0
+           AS grants_on_server
+FROM (SELECT classid,
+             CASE WHEN dbid = (SELECT oid FROM pg_database WHERE datname = current_database())
+                  THEN (pg_identify_object(classid, objid, 0)).schema IS NOT DISTINCT FROM 'assent' END AS is_here
+      FROM pg_shdepend
+      WHERE deptype = 'a' AND refobjid = (SELECT oid FROM pg_roles WHERE rolname = :'agent')) AS rights
+\gset
+
 -- txadmin setup sets new_installation, because it creates the role itself.
 \if :{?new_installation}
 \else
@@ -96,10 +112,6 @@ WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent')
 
 -- Later steps do not depend on the following grants. So unless you are a superuser, an error does not stop the script.
 \set ON_ERROR_STOP :superuser
-SELECT format('ALTER ROLE %I %s', :'agent', CASE WHEN :'inherit'::boolean THEN 'INHERIT' ELSE 'NOINHERIT' END)
-FROM pg_roles
-WHERE rolname = :'agent' AND rolinherit <> :'inherit'::boolean AND :'set_inherit'::boolean
-\gexec
 
 -- Makes the server notice that an agent's machine is lost. Keepalive covers an idle connection, and tcp_user_timeout
 -- one with an unacknowledged reply. The latter also ends a client that pauses in a large result, so a role that
@@ -131,18 +143,6 @@ FROM unnest(string_to_array(:'applications', ',')) AS a
 WHERE trim(a) <> ''
 \gexec
 
--- Since PostgreSQL 16 each membership has its own options; the role's attribute only sets the default for new ones. Two
--- grantors create two memberships.
-\if :membership_options
-    SELECT format('GRANT %I TO %I WITH INHERIT %s, SET TRUE GRANTED BY %I', r.rolname, :'agent',
-                  (:'inherit'::boolean)::text, g.rolname)
-    FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.roleid JOIN pg_roles a ON a.oid = m.member
-         JOIN pg_roles g ON g.oid = m.grantor
-    WHERE a.rolname = :'agent' AND r.rolname !~ '^pg_' AND :'set_inherit'::boolean
-      AND pg_has_role(g.oid, 'USAGE')
-    \gexec
-\endif
-
 -- The agent needs these two roles for two tasks. It shows operators which sessions wait for a branch in doubt or
 -- in a deadlock, and their queries.
 -- And it settles branches that an application staged and abandoned: the session that may still prepare
@@ -153,21 +153,22 @@ WHERE trim(a) <> ''
 SELECT format('GRANT %I TO %I%s', r, :'agent',
               CASE WHEN :'membership_options'::boolean THEN ' WITH INHERIT TRUE' ELSE '' END)
 FROM unnest(ARRAY['pg_read_all_stats', 'pg_signal_backend']) AS r
-WHERE NOT pg_has_role(:'agent', r, CASE WHEN :'membership_options'::boolean THEN 'USAGE' ELSE 'MEMBER' END)
+WHERE :'grants_on_server'
+  AND NOT pg_has_role(:'agent', r, CASE WHEN :'membership_options'::boolean THEN 'USAGE' ELSE 'MEMBER' END)
 \gexec
 
 -- Sessions that wait for a prepared branch can fill the server. Since PostgreSQL 16 the agent still gets in, if you set
 -- reserved_connections.
 SELECT format('GRANT %I TO %I WITH INHERIT TRUE', rolname, :'agent')
 FROM pg_roles
-WHERE rolname = 'pg_use_reserved_connections' AND pg_has_role(oid, 'MEMBER WITH ADMIN OPTION')
+WHERE :'grants_on_server' AND rolname = 'pg_use_reserved_connections' AND pg_has_role(oid, 'MEMBER WITH ADMIN OPTION')
   AND NOT pg_has_role(:'agent', oid, 'USAGE')
 \gexec
 \set ON_ERROR_STOP on
 
 -- For txadmin restore-point. The function writes one record into the WAL, and reads nothing.
 SELECT format('GRANT EXECUTE ON FUNCTION pg_create_restore_point(text) TO %I', :'agent')
-WHERE has_function_privilege('pg_create_restore_point(text)', 'EXECUTE WITH GRANT OPTION')
+WHERE :'grants_in_database' AND has_function_privilege('pg_create_restore_point(text)', 'EXECUTE WITH GRANT OPTION')
 \gexec
 
 -- After a failover, this function shows where the server's new timeline left the previous one. From this the agent can
@@ -431,19 +432,13 @@ FROM pg_roles
 WHERE rolname IN (SELECT trim(a) FROM unnest(string_to_array(:'applications', ',')) AS a)
   AND NOT pg_has_role(:'agent', oid, CASE WHEN :'membership_options'::boolean THEN 'SET' ELSE 'MEMBER' END)
 UNION ALL
-SELECT format('%s still has the rights of %s, which another role has granted: run this again as that role, or as a '
-              'superuser', :'agent', rolname)
-FROM pg_roles
-WHERE rolname IN (SELECT trim(a) FROM unnest(string_to_array(:'applications', ',')) AS a)
-  AND :'set_inherit'::boolean AND NOT :'inherit'::boolean AND pg_has_role(:'agent', oid, 'USAGE')
-UNION ALL
 SELECT format('%s lacks %s: it sees and ends sessions of the applications above, and of nobody else. That is enough '
               'for branches of these. Otherwise, as a role with ADMIN OPTION on it: GRANT %2$I TO %1$I', :'agent', r)
 FROM unnest(ARRAY['pg_read_all_stats', 'pg_signal_backend']) AS r
 WHERE NOT pg_has_role(:'agent', r, 'MEMBER')
 UNION ALL
 SELECT format('%s may not call pg_create_restore_point(), so txadmin restore-point must leave this database out. '
-              'Only a superuser can grant that', :'agent')
+              'To allow that, run this as a superuser with regrant=on', :'agent')
 WHERE NOT has_function_privilege(:'agent', 'pg_create_restore_point(text)', 'EXECUTE')
 UNION ALL
 SELECT 'The agent cannot notice that a failover has lost commits. Run this again as the owner of the schema assent, or '

@@ -44,7 +44,7 @@ struct setup_options {
     char *applications, *admin, *directory, *listen, *agent_listen, *group, *join;
     char *witness; /* as typed; NULL leaves the keys file's line as it is */
     char *tls;     /* as typed; NULL leaves the mode as it is */
-    bool print_sql, replace, save;
+    bool print_sql, regrant, replace, save;
 };
 
 struct lock_options {

@@ -109,11 +109,6 @@ static void inspect_add_tls(const struct agent *a, cJSON *o)
         cJSON_AddStringToObject(o, ANSWER_TLS_FILES_ERROR, e.msg);
 }
 
-static bool executes_any_statement(const struct agent_options *o)
-{
-    return o->listen != NULL && (o->allowlist == NULL || !o->allowlist->restricted);
-}
-
 static void inspect_done(void *arg, const char *json, const char *error)
 {
     struct agent_inspection *q = arg;
@@ -127,8 +122,6 @@ static void inspect_done(void *arg, const char *json, const char *error)
         inspect_add_invalid_gids(q->agent, q->resource, o);
         inspect_add_tls(q->agent, o);
     }
-    if (q->diagnose && !executes_any_statement(&q->agent->options))
-        rm_report_remove_findings(o, RM_CHECK_ANY_STATEMENT);
     if (r != NULL && r->gate != NULL && r->gate->standing == STANDING_OTHER && json_member(o, "checks") != NULL)
         rm_report_check(o, "server", standing_refusal(STANDING_OTHER), STANDING_OTHER_REMEDY);
     if (r != NULL && !r->by_registry)

@@ -344,6 +344,47 @@ static void diagnose_filters(struct diagnosis *d, struct rm_mariadb_conn *c)
     rm_mariadb_send(c, sql, d->has_binlog && c->rm->dialect->shared->filters_xa ? 2 : 1, true);
 }
 
+/* Whether the text of SHOW CREATE USER asks for a proof of identity that works without a password. */
+static bool has_other_proof(const char *definition)
+{
+    static const char *const proofs[] = {"socket", "gssapi", "kerberos", "pam", " X509", " SUBJECT", " ISSUER"};
+    const char *after_name = strrchr(definition, '`');
+
+    for (size_t i = 0; i < sizeof proofs / sizeof *proofs; i++) {
+        if (strstr(after_name != NULL ? after_name : definition, proofs[i]) != NULL)
+            return true;
+    }
+    return false;
+}
+
+static void account_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
+                            const struct rm_mariadb_reply *reply)
+{
+    struct diagnosis *d = (struct diagnosis *)op;
+
+    if (!has_other_proof(rm_mariadb_text(reply, 0, 0)))
+        rm_report_finding(
+            d->answer, "error", RM_CHECK_PASSWORD, "anybody can log in as the agent without a password",
+            "set one with ALTER USER ... IDENTIFIED BY, and put it into the agent's password_file");
+    diagnose_filters(d, c);
+}
+
+/* Examines the agent's account if the agent has logged in without a password. */
+static void diagnose_account(struct diagnosis *d, struct rm_mariadb_conn *c)
+{
+    char password[PASSWORD_SIZE];
+    bool lacks_password =
+        rm_mariadb_settings_password(&c->rm->settings, password, NULL) == TX_OK && *password == '\0';
+
+    explicit_bzero(password, sizeof password);
+    if (!lacks_password || c->rm->is_insecure) {
+        diagnose_filters(d, c);
+        return;
+    }
+    d->op.replied = account_replied;
+    rm_mariadb_send(c, (const char *const[]){"SHOW CREATE USER CURRENT_USER"}, 1, false);
+}
+
 static void requirements_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
                                  const struct rm_mariadb_reply *reply)
 {
@@ -355,7 +396,7 @@ static void requirements_replied(struct rm_mariadb_operation *op, struct rm_mari
         if (!rm_mariadb_requirement_is_met(reply, i))
             rm_report_finding(d->answer, r->is_optional ? "warning" : "error", r->check, r->problem, r->remedy);
     }
-    diagnose_filters(d, c);
+    diagnose_account(d, c);
 }
 
 static void resource_replied(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c,
@@ -388,7 +429,7 @@ static void resource_replied(struct rm_mariadb_operation *op, struct rm_mariadb_
     diagnose_keys(d, reply);
     op->replied = requirements_replied;
     if (!rm_mariadb_requirements_send(c))
-        diagnose_filters(d, c);
+        diagnose_account(d, c);
 }
 
 static void resource_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *c)

@@ -138,8 +138,9 @@ static void mysql_format_blocked(uint64_t thread, const char *key, char sql[RM_M
 #define MYSQL_LOCKS_OFF "performance_schema is off, so the agent cannot see lock waits or find deadlocks"
 #define MYSQL_LOCKS_OFF_REMEDY "set performance_schema = ON in the server's configuration, and restart it"
 #define MYSQL_LOCKS_DENIED "the agent may not read the lock waits, so it cannot find deadlocks"
-#define MYSQL_LOCKS_DENIED_REMEDY \
-    "run sql/setup-mysql.sql again, which grants SELECT on data_lock_waits and data_locks"
+#define MYSQL_LOCKS_DENIED_REMEDY                                                                     \
+    "run sql/setup-mysql.sql again with @regrant = 'on', which grants SELECT on data_lock_waits and " \
+    "data_locks"
 
 static const struct rm_mariadb_requirement mysql_requirements[] = {
     {"xa_detach_on_prepare", "SELECT @@global.xa_detach_on_prepare",
@@ -150,7 +151,8 @@ static const struct rm_mariadb_requirement mysql_requirements[] = {
      MYSQL_LOCKS_DENIED, MYSQL_LOCKS_DENIED_REMEDY, true},
     {"metadata locks", "SELECT 1 FROM performance_schema.metadata_locks, performance_schema.threads LIMIT 0",
      "the agent may not read them, so it cannot see who waits behind an ALTER TABLE",
-     "run sql/setup-mysql.sql again, which grants SELECT on metadata_locks and threads", true},
+     "run sql/setup-mysql.sql again with @regrant = 'on', which grants SELECT on metadata_locks and threads",
+     true},
 };
 
 static const struct rm_mariadb_views mysql_views = {

@@ -60,6 +60,7 @@ static int driver_open(const struct rm_mariadb_dialect *dialect, struct rm **out
     rm_mariadb_load_plugins();
     rm_mariadb_tls_init();
     rm->dialect = dialect;
+    rm->is_insecure = options->is_insecure;
     rc = rm_mariadb_settings_parse(&rm->settings, options->settings, e);
     if (rc == TX_OK)
         rc = rm_pool_open(&rm->pool, &rm_mariadb_pool_ops, options, e);

@@ -100,6 +100,7 @@ struct rm_mariadb {
     struct rm_pool pool; /* must be first, because it is cast to this struct */
     const struct rm_mariadb_dialect *dialect;
     struct rm_mariadb_settings settings;
+    bool is_insecure; /* see struct rm_options */
     bool pruning;
     uint64_t prune_at_ms;
     bool is_raising;                  /* a write of the witness count is under way */

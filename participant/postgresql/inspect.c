@@ -75,7 +75,6 @@ enum resource_fact {
     FACT_ORPHANS,
     FACT_DATABASE,
     FACT_MEMBER, /* the agent is a member of some role that may be an application's */
-    FACT_UNINHERITED,
     FACT_HISTORY,
     FACT_LOGS_FOR_POINTS,
     FACT_MAY_CREATE_POINTS,
@@ -130,7 +129,7 @@ static const char resource_query[] =
     " " PG_FOREIGN_OWNERS ","
     " " PG_OLD_BRANCHES ", " PG_ORPHANS ","
     " current_database(),"
-    " " PG_MAY_BECOME_SOME ", " PG_UNINHERITED_ROLES ","
+    " " PG_MAY_BECOME_SOME ","
     " " PG_READS_HISTORY ", " PG_LOGS_FOR_POINTS ", " PG_MAY_CREATE_POINTS ","
     " " PG_OWNERLESS ", " PG_FOREIGN ","
     " (SELECT 2147483647 - max(greatest(age(datfrozenxid), mxid_age(datminmxid), 0)) FROM pg_database),"
@@ -227,25 +226,6 @@ static void diagnose_connected_roles(cJSON *answer, const PGresult *r)
                 "their rights",
                 roles, agent);
     rm_report_note(answer, "connected roles", text, remedy);
-}
-
-/* An operator may take inherit=off for a restriction of clients. But the agent must be able to become these
- * roles to finish their branches, and so can any statement that it executes. */
-static void diagnose_uninherited(cJSON *answer, const PGresult *r)
-{
-    const char *roles = rm_pg_text(r, FACT_UNINHERITED);
-    char text[512];
-
-    if (*roles == '\0')
-        return;
-    utf8_format(text, sizeof text,
-                "inherit=off restricts no client while the agent has statements = any: each can SET ROLE to %s",
-                roles);
-    rm_report_finding(
-        answer, "warning", RM_CHECK_ANY_STATEMENT, text,
-        "give each agent of this resource statements = none, or a file of named statements, and restart it. "
-        "If clients need these roles, as for txadmin exec --role, give keys only to programs that you trust "
-        "with all of them");
 }
 
 static void diagnose_ends(cJSON *answer, const PGresult *r)
@@ -374,7 +354,6 @@ static cJSON *findings_of(const PGresult *r, const struct pg_conn *c)
     if (!rm_pg_is_true(r, FACT_SUPERUSER))
         diagnose_superusers(answer, r);
     diagnose_connected_roles(answer, r);
-    diagnose_uninherited(answer, r);
     diagnose_ends(answer, r);
     diagnose_history(answer, r, c->hides_wal);
     diagnose_durability(answer, r, c->rm);

@@ -22,12 +22,6 @@
     "EXISTS (SELECT FROM pg_roles WHERE rolname !~ '^pg_' AND rolname <> current_user AND " \
     "pg_has_role(oid, " PG_MAY_BECOME "))"
 
-/* SQL that needs PG_OWN_NAMES: the roles other than pg_* that the agent may become, but does not inherit from;
- * NULL if none. */
-#define PG_UNINHERITED_ROLES                                                        \
-    "(SELECT string_agg(quote_ident(rolname), ', ' ORDER BY rolname) FROM pg_roles" \
-    " WHERE rolname !~ '^pg_' AND pg_has_role(oid, " PG_MAY_BECOME ") AND NOT pg_has_role(oid, 'USAGE'))"
-
 /* SQL that needs PG_OWN_NAMES: whether the agent may read the history of timelines, with the function that
  * sql/setup-postgresql.sql creates. The owners of the function and of its schema must themselves be allowed to
  * read files. Otherwise somebody else may have made the function, and the agent never calls it, because it

@@ -16,8 +16,10 @@
 /* The other commands in the scripts of BullMQ and asynq. The vote checks them, and doctor does not. */
 #define REDIS_QUEUE_RIGHTS "+exists +llen +lrange +lpos +scard +zrange +zrevrangebyscore"
 
-#define REDIS_RIGHTS                                                                        \
-    "~* &* +evalsha +select +wait +config|get " REDIS_SCRIPT_RIGHTS " " REDIS_BRANCH_RIGHTS \
-    " " REDIS_QUEUE_RIGHTS
+/* The agent cannot work without these, so each run of setup grants them. */
+#define REDIS_REQUIRED_RIGHTS "+evalsha +wait " REDIS_SCRIPT_RIGHTS
+
+/* An administrator may revoke or narrow these. */
+#define REDIS_OPTIONAL_RIGHTS "~* &* +select +config|get " REDIS_BRANCH_RIGHTS " " REDIS_QUEUE_RIGHTS
 
 #endif

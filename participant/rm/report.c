@@ -72,16 +72,6 @@ void rm_report_note(cJSON *answer, const char *check, const char *text, const ch
     cJSON_AddTrueToObject(report_add_finding(answer, "ok", check, text, remedy), "note");
 }
 
-void rm_report_remove_findings(cJSON *answer, const char *check)
-{
-    cJSON *findings = json_member(answer, "findings");
-
-    for (int i = cJSON_GetArraySize(findings) - 1; i >= 0; i--) {
-        if (strcmp(json_text(cJSON_GetArrayItem(findings, i), "check"), check) == 0)
-            cJSON_DeleteItemFromArray(findings, i);
-    }
-}
-
 void rm_report_log_refusal(const char *resource, const char *why)
 {
     log_line(LOG_WARN, "login_refused", "resource=%s error=\"%s\"", resource, why);

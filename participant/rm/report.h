@@ -31,10 +31,8 @@ void rm_report_finding(cJSON *answer, const char *level, const char *check, cons
 /* Adds advice that is no fault. Its level is "ok", so that it changes no count and upsets no script, but
  * txadmin prints its remedy. */
 void rm_report_note(cJSON *answer, const char *check, const char *text, const char *remedy);
-/* The `check` of a finding that holds only if the agent executes any SQL for clients. A driver does not know
- * that, so the agent removes the finding otherwise. */
-#define RM_CHECK_ANY_STATEMENT "statements"
-void rm_report_remove_findings(cJSON *answer, const char *check);
+/* The `check` of the error that the agent's account needs no password. */
+#define RM_CHECK_PASSWORD "password"
 /* Adds the finding about old branches. `gids` lists the branches that have been prepared for more than an hour,
  * and may be empty. `cleanup` is the database's name for removing old row versions. */
 void rm_report_old_branches(cJSON *answer, const char *gids, const char *cleanup);

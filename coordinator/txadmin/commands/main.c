@@ -53,7 +53,8 @@ static const struct command commands[] = {
      "txadmin dev orders=postgresql://app:secret@localhost/orders jobs=redis://localhost\n"
      "eval \"$(txadmin dev --env)\"   # in another terminal"},
     {"setup", "", 0, 0,
-     "group join replace save database applications admin print-sql witness tls directory listen agent-listen ",
+     "group join replace save database applications admin print-sql regrant witness tls directory listen "
+     "agent-listen ",
      "set up a node or a group on this machine", cmd_setup,
      "Prepares your databases, creates keys and settings in /etc/assent, starts a coordinator and an agent,\n"
      "and runs doctor. On a terminal it asks for what is missing. Run it again to add a database.\n"
@@ -331,6 +332,8 @@ static const struct conf_key options[] = {
      "database user that runs the SQL [postgres; root for MariaDB and MySQL; default for Redis]", 0, 0, NULL},
     {"print-sql", CONF_BOOL, &parsed.setup.print_sql, NULL, NULL,
      "print the SQL or Redis commands instead of running them, and start nothing", 0, 0, NULL},
+    {"regrant", CONF_BOOL, &parsed.setup.regrant, NULL, NULL,
+     "grant the agent its optional rights in each --database again, also revoked ones", 0, 0, NULL},
     {"witness", CONF_STRING, &parsed.setup.witness, NULL, "on|off",
      "whether setup on this machine creates the table assent.witness [unchanged; on for a new node]", 0, 0,
      NULL},

@@ -1,5 +1,6 @@
 /* checks: says what the user's databases lack. Of doctor's warnings, only the one about other groups'
- * branches matters in development; the others are about failovers and separate roles. */
+ * branches matters in development; the others are about failovers and separate roles. A user without a password
+ * does not matter either. */
 #include "coordinator/txadmin/dev/dev.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
@@ -61,6 +62,7 @@ enum exit_status dev_check_databases(const struct arguments *node)
 {
     const cJSON *subject, *finding;
     char scripts[PATH_MAX];
+    unsigned n_ignored = 0;
     cJSON *answer;
     enum exit_status status = request_ask(node, request_question("doctor"), &answer);
 
@@ -70,10 +72,13 @@ enum exit_status dev_check_databases(const struct arguments *node)
     {
         cJSON_ArrayForEach(finding, json_member(subject, "findings"))
         {
-            print_finding(node, json_text(subject, "subject"), finding);
+            if (strcmp(json_text(finding, "check"), RM_CHECK_PASSWORD) == 0)
+                n_ignored++;
+            else
+                print_finding(node, json_text(subject, "subject"), finding);
         }
     }
-    status = number_of(answer, "errors") > 0 ? EXIT_FINDINGS : EXIT_DONE;
+    status = number_of(answer, "errors") > n_ignored ? EXIT_FINDINGS : EXIT_DONE;
     cJSON_Delete(answer);
     if (status == EXIT_FINDINGS)
         complain("correct the errors above, then run txadmin dev again. A resource's kind and settings come "

@@ -81,11 +81,6 @@ int dev_read_urls(struct dev *d, const struct arguments *a, struct tx_error *e);
 /* Adds them to the agent's settings. */
 int dev_configure_urls(const struct dev *d, struct tx_error *e);
 
-/* greeting.c */
-
-/* Whether the server in these settings says that it is MariaDB. Most frameworks write mysql:// for it too. */
-bool dev_greets_as_mariadb(const char *settings);
-
 /* checks.c */
 
 /* Prints what the databases lack. Returns EXIT_FINDINGS if one of them cannot take part. */

@@ -62,7 +62,8 @@ static int read_operand(struct setup_database *db, char *operand, struct tx_erro
     db->kind = kind_get(kind);
     if (read_settings(db, url, e) != TX_OK)
         return e->code;
-    if (strcmp(kind, "mysql") == 0 && dev_greets_as_mariadb(db->settings))
+    /* Most frameworks write mysql:// for MariaDB too. */
+    if (strcmp(kind, "mysql") == 0 && setup_read_greeting(db->settings).is_mariadb)
         db->kind = kind_get("mariadb");
     if (!has_name) {
         name = setup_find_pair(db->settings, "dbname", db->kind->name, dbname);

@@ -1,9 +1,11 @@
 /* mariadb: reads the settings of a MariaDB or MySQL server as the agent will, and runs a client on
  * exactly that server. */
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "coordinator/txadmin/setup/mariadb_hash.h"
 #include "coordinator/txadmin/setup/setup.h"
 #include "libtx/shared/util/textfile.h"
 #include "participant/mariadb/settings_replicas.h"
@@ -13,6 +15,9 @@
 /* These open an SQL comment whose text only the one server executes. */
 #define ONLY_MARIADB "/*M!"
 #define ONLY_MYSQL "/*!80000"
+
+/* The preamble prints this line before it fails, if MariaDB takes only the password itself. */
+#define HASH_REFUSED "assent_hash_refused"
 
 enum { USUAL_PORT = 3306 };
 
@@ -52,80 +57,129 @@ static void put_applications(FILE *f, const struct setup *s)
     }
 }
 
-/* Creates the user with a hash, to keep the password out of the binary log. Falls back to the password if the
- * server validates passwords, and so refuses hashes (1290). */
-static const char create_mariadb_user[] =
-    "DELIMITER //\n"
-    "BEGIN NOT ATOMIC\n"
-    "    DECLARE statement TEXT CHARACTER SET utf8mb4\n"
-    "        DEFAULT CONCAT('CREATE USER IF NOT EXISTS ', @agent, ' IDENTIFIED BY ');\n"
-    "    DECLARE EXIT HANDLER FOR 1819 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =\n"
-    "        'The server''s password validation rejects the agent''s password. Write one that it accepts into "
-    "'\n"
-    "        'mariadb.pass in the node''s directory, or into your own passfile';\n"
-    "    BEGIN\n"
-    "        DECLARE EXIT HANDLER FOR 1290 EXECUTE IMMEDIATE CONCAT(statement, QUOTE(@password));\n"
-    "        EXECUTE IMMEDIATE CONCAT(statement, 'PASSWORD ', QUOTE(PASSWORD(@password)));\n"
-    "    END;\n"
-    "END //\n"
-    "DELIMITER ;\n\n";
+/* Sets @agent. On a remote server, an existing account for other machines serves, because a new one for all
+ * hosts would undo the administrator's restriction. */
+static void put_agent(FILE *f, const struct setup_database *d)
+{
+    char value[SETUP_TEXT_SIZE];
+    const char *host;
 
-/* Looks the user up instead of using IF NOT EXISTS. With that clause and an existing user, MySQL 8.0 writes the
- * password to its binary log, and not only its hash. */
-static const char create_mysql_user[] =
-    "SELECT IF(COUNT(*) > 0, 'DO 0', CONCAT('CREATE USER ', @agent, ' IDENTIFIED BY ', QUOTE(@password)))\n"
-    "INTO @statement FROM mysql.user WHERE CAST(CONCAT(QUOTE(user), '@', QUOTE(host)) AS BINARY) = @agent;\n"
-    "PREPARE create_user FROM @statement;\n"
-    "EXECUTE create_user;\n"
-    "DEALLOCATE PREPARE create_user;\n\n";
+    setup_put_quoted(f, "SET @name = ", setup_database_value(d, "user", SETUP_AGENT_ROLE, value), ";\n");
+    host = setup_database_value(d, "host", NULL, value);
+    if (host == NULL)
+        fputs("SET @host = 'localhost';\n", f);
+    else if (setup_is_localhost(host))
+        setup_put_quoted(f, "SET @host = IF(@@skip_name_resolve, ",
+                         strcmp(host, "::1") == 0 ? host : "127.0.0.1", ", 'localhost');\n");
+    else
+        fputs("SET @host = COALESCE((SELECT CAST(host AS CHAR) FROM mysql.user\n"
+              "    WHERE CAST(user AS BINARY) = @name AND host NOT IN ('', 'localhost', '127.0.0.1', '::1')\n"
+              "    ORDER BY CAST(SUBSTRING_INDEX(USER(), '@', -1) AS BINARY) LIKE host DESC, host = '%', host\n"
+              "    LIMIT 1), '%');\n",
+              f);
+    fputs("SET @agent = CONCAT(QUOTE(@name), '@', QUOTE(@host));\n"
+          "SELECT COUNT(*) = 0 INTO @is_new FROM mysql.user\n"
+          "WHERE CAST(user AS BINARY) = @name AND CAST(host AS BINARY) = @host;\n",
+          f);
+}
 
 /* The parts of the preamble that differ between the two servers. */
 struct preamble {
     const struct mariadb_dialect *other; /* the server that the script is not meant for */
     const char *only_other;              /* opens a comment that only that server executes */
     const char *sql_mode; /* with it, backslashes are escape characters, and a GRANT to an unknown user fails */
-    const char *create_user;
 };
 
-static void put_preamble(FILE *f, const struct preamble *p, const struct setup *s,
-                         const struct setup_database *d, const char *password)
+static void put_variables(FILE *f, const struct preamble *p, const struct setup *s,
+                          const struct setup_database *d)
 {
     char value[SETUP_TEXT_SIZE];
-    const char *host = setup_database_value(d, "host", NULL, value);
 
     /* Make the other server stop here, before the script changes anything. */
     fprintf(f, "%s SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server is %s. Write %s as the kind' */;\n",
             p->only_other, p->other->name, p->other->kind);
     fprintf(f, "SET NAMES utf8mb4, sql_select_limit = 1000000, sql_big_selects = 1, sql_mode = '%s';\n",
             p->sql_mode);
-    if (host != NULL && setup_is_localhost(host))
-        setup_put_quoted(f, "SET @host = IF(@@skip_name_resolve, ",
-                         strcmp(host, "::1") == 0 ? host : "127.0.0.1", ", 'localhost');\n");
-    else
-        setup_put_quoted(f, "SET @host = ", host != NULL ? "%" : "localhost", ";\n");
-    setup_put_quoted(f, "SET @agent = CONCAT(QUOTE(", setup_database_value(d, "user", SETUP_AGENT_ROLE, value),
-                     "), '@', QUOTE(@host));\n");
     setup_put_quoted(f, "SET @databases = ", setup_database_value(d, "dbname", "", value), ";\n");
     put_applications(f, s);
-    fprintf(f, "SET @new_installation = '%s';\n", s->has_witnesses ? "on" : "off");
-    setup_put_quoted(f, "SET @password = ", password, ";\n");
-    fputs(p->create_user, f);
+    put_agent(f, d);
+    fprintf(f, "SET @new_installation = '%s', @regrant = '%s';\n", s->has_witnesses ? "on" : "off",
+            s->options->regrant ? "on" : "off");
 }
 
-static void put_mariadb_preamble(FILE *f, const struct setup *s, const struct setup_database *d,
+/* Creates a new user with the hash or the password in @secret. A server that validates passwords refuses
+ * hashes (1290). */
+static void put_mariadb_user(FILE *f, const struct setup *s, const struct setup_database *d, const char *clause,
+                             const char *secret)
+{
+    static const struct preamble p = {&dialect_mysql, ONLY_MYSQL, "NO_AUTO_CREATE_USER"};
+
+    put_variables(f, &p, s, d);
+    setup_put_quoted(f, "SET @secret = ", secret, ";\n");
+    fprintf(f,
+            "DELIMITER //\n"
+            "BEGIN NOT ATOMIC\n"
+            "    DECLARE EXIT HANDLER FOR 1819 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =\n"
+            "        'The server''s password validation rejects the agent''s password. Write one that it '\n"
+            "        'accepts into mariadb.pass in the node''s directory, or into your own passfile';\n"
+            "    DECLARE EXIT HANDLER FOR 1290 BEGIN\n"
+            "        IF CONCAT(@@read_only) NOT IN ('0', 'OFF') THEN RESIGNAL; END IF;\n"
+            "        SELECT '" HASH_REFUSED "';\n"
+            "        SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server validates passwords, so it takes "
+            "no hash%s';\n"
+            "    END;\n"
+            "    IF @is_new THEN\n"
+            "        EXECUTE IMMEDIATE CONCAT('CREATE USER ', @agent, ' %s ', QUOTE(@secret));\n"
+            "    END IF;\n"
+            "END //\n"
+            "DELIMITER ;\n\n",
+            s->options->print_sql ? ". Create the agent''s user yourself, with the password '\n"
+                                    "        'in mariadb.pass or in your own passfile, then run this again"
+                                  : "",
+            clause);
+}
+
+static void put_mariadb_hash(FILE *f, const struct setup *s, const struct setup_database *d,
+                             const char *password)
+{
+    char hash[MARIADB_HASH_SIZE];
+
+    put_mariadb_user(f, s, d, "IDENTIFIED BY PASSWORD", mariadb_hash_native(password, hash));
+}
+
+static void put_mariadb_password(FILE *f, const struct setup *s, const struct setup_database *d,
                                  const char *password)
 {
-    static const struct preamble p = {&dialect_mysql, ONLY_MYSQL, "NO_AUTO_CREATE_USER", create_mariadb_user};
-
-    put_preamble(f, &p, s, d, password);
+    put_mariadb_user(f, s, d, "IDENTIFIED BY", password);
 }
 
-static void put_mysql_preamble(FILE *f, const struct setup *s, const struct setup_database *d,
-                               const char *password)
+/* Creates a new user with mysql_native_password only if that is the server's default, as it may be for the sake
+ * of a proxy. */
+static void put_mysql_hash(FILE *f, const struct setup *s, const struct setup_database *d, const char *password)
 {
-    static const struct preamble p = {&dialect_mariadb, ONLY_MARIADB, "", create_mysql_user};
+    static const struct preamble p = {&dialect_mariadb, ONLY_MARIADB, ""};
+    char hash[MARIADB_HASH_SIZE];
 
-    put_preamble(f, &p, s, d, password);
+    put_variables(f, &p, s, d);
+    fputs("SELECT COUNT(*) > 0 INTO @is_native FROM performance_schema.global_variables\n"
+          "WHERE variable_name IN ('authentication_policy', 'default_authentication_plugin')\n"
+          "  AND variable_value RLIKE '^([*]:)?mysql_native_password';\n",
+          f);
+    setup_put_quoted(f, "SET @secret = IF(@is_native, ", mariadb_hash_native(password, hash), ",\n");
+    setup_put_quoted(f, "    ", mariadb_hash_sha2(password, hash), ");\n");
+    /* This fails as FAIL_IF() does. */
+    if (strlen(password) > MYSQL_PASSWORD_LIMIT)
+        fprintf(
+            f,
+            "SET sql_mode = IF(@is_new AND NOT @is_native, 'a password in MySQL has at most %d bytes', '');\n",
+            MYSQL_PASSWORD_LIMIT);
+    fputs("SET @statement = IF(@is_new, CONCAT('CREATE USER ', @agent, ' IDENTIFIED WITH ',\n"
+          "    IF(@is_native, 'mysql_native_password', 'caching_sha2_password'), ' AS ', QUOTE(@secret)), 'DO "
+          "0');\n"
+          "PREPARE create_user FROM @statement;\n"
+          "EXECUTE create_user;\n"
+          "DEALLOCATE PREPARE create_user;\n\n",
+          f);
 }
 
 /* The client. It must not read option files: they can name another server, or change how the script runs. */
@@ -219,7 +273,8 @@ static const char has_usual_port[] = FAIL_IF(
     "the server at " MARIADB_SOCKET " does not listen on localhost:3306. Add --admin USER to log in over TCP");
 
 /* Makes the client connect as the agent does, and as securely. */
-static void pass_connection(struct client_options *c, const struct rm_mariadb_settings *m)
+static void pass_connection(struct client_options *c, const struct setup_database *d,
+                            const struct rm_mariadb_settings *m)
 {
     bool verifies = m->ssl_verify && m->ssl_ca != NULL;
 
@@ -236,17 +291,44 @@ static void pass_connection(struct client_options *c, const struct rm_mariadb_se
     if (c->is_oracles && m->tls) {
         c->argv[c->n++] = verifies ? "--ssl-mode=VERIFY_IDENTITY" : "--ssl-mode=REQUIRED";
     } else if (c->is_oracles) {
+        c->argv[c->n++] = m->prefers_tls || m->host == NULL ? "--ssl-mode=PREFERRED" : "--ssl-mode=DISABLED";
         c->argv[c->n++] = "--get-server-public-key"; /* for caching_sha2_password without TLS */
     } else {
         pass_option(c, "--init-command", m->tls ? is_encrypted : NULL);
-        if (m->tls || m->prefers_tls)
-            c->argv[c->n++] = "--ssl";
         c->argv[c->n++] = verifies ? "--ssl-verify-server-cert" : "--skip-ssl-verify-server-cert";
+        /* Ask for TLS only if the server has it. Otherwise this client would take the connection for encrypted,
+         * and send caching_sha2_password's password in clear text. On a socket, the client's default stays. */
+        if (m->tls || (m->prefers_tls && !setup_read_greeting(d->resolved).lacks_tls))
+            c->argv[c->n++] = "--ssl";
+        else if (m->host != NULL)
+            c->argv[c->n++] = "--skip-ssl";
     }
 }
 
-static int run_client(const struct setup *s, const char *kind, const struct rm_mariadb_settings *m,
-                      FILE *script, struct tx_error *e)
+/* Passes the client's output on. TX_EDENIED: the server has refused the hash. */
+static int run_and_watch(const struct setup *s, const struct client_options *c, FILE *script,
+                         struct tx_error *e)
+{
+    FILE *output = tmpfile();
+    char line[SETUP_TEXT_SIZE];
+    int rc;
+
+    if (output == NULL)
+        return err_set(e, TX_EIO, "cannot create a temporary file: %s", strerror(errno));
+    rc = setup_run_into(output, c->argv, script, e);
+    rewind(output);
+    while (fgets(line, sizeof line, output) != NULL) {
+        if (strcmp(line, HASH_REFUSED "\n") == 0)
+            rc = err_set(e, TX_EDENIED, "the server refuses to create the agent's user");
+        else
+            fputs(line, s->progress);
+    }
+    fclose(output);
+    return rc;
+}
+
+static int run_client(const struct setup *s, const struct setup_database *d,
+                      const struct rm_mariadb_settings *m, FILE *script, struct tx_error *e)
 {
     struct client_options c = {.argv = {NULL, "--no-defaults", "-N", "--comments", "--connect-timeout=30"},
                                .n = 5};
@@ -256,9 +338,9 @@ static int run_client(const struct setup *s, const char *kind, const struct rm_m
     bool has_password = getenv("MYSQL_PWD") != NULL;
     int rc;
 
-    if (!find_any_client(&c, kind))
+    if (!find_any_client(&c, d->kind->name))
         return err_set(e, TX_EIO, "cannot run %s: it is not installed. Install MariaDB's or MySQL's client",
-                       kind);
+                       d->kind->name);
     read_option_files(&c, NULL);
     if (strcmp(c.password, "*****") == 0) /* Oracle's my_print_defaults hides it */
         read_option_files(&c, "--show");
@@ -270,14 +352,14 @@ static int run_client(const struct setup *s, const char *kind, const struct rm_m
         pass_option(&c, "--protocol", "socket");
         pass_option(&c, "--init-command", has_usual_port);
     } else {
-        pass_connection(&c, m);
+        pass_connection(&c, d, m);
     }
     /* Pass --password on a terminal, because the client prompts only with that option. */
     if (!has_password && !needs_no_password && isatty(STDIN_FILENO))
         c.argv[c.n++] = "--password";
     else if (!has_password && *c.password != '\0' && setenv("MYSQL_PWD", c.password, 1) != 0)
         return err_set(e, TX_ENOMEM, "out of memory");
-    rc = setup_run_program(s, c.argv, script, e);
+    rc = run_and_watch(s, &c, script, e);
     if (!has_password)
         unsetenv("MYSQL_PWD");
     return rc;
@@ -289,7 +371,7 @@ static int run_sql(const struct setup *s, const struct setup_database *d, FILE *
     int rc = rm_mariadb_settings_parse(&m, d->resolved, e);
 
     if (rc == TX_OK)
-        rc = run_client(s, d->kind->name, &m, script, e);
+        rc = run_client(s, d, &m, script, e);
     rm_mariadb_settings_release(&m);
     return rc;
 }
@@ -309,7 +391,7 @@ static FILE *query_as_agent(const struct setup_database *d, const char *password
         pass_option(&c, "--execute", sql);
         pass_option(&c, "--default-character-set", "utf8mb4");
         pass_option(&c, "--user", m.user);
-        pass_connection(&c, &m);
+        pass_connection(&c, d, &m);
         output = setup_capture_program(c.argv, NULL);
         if (saved == NULL || setenv("MYSQL_PWD", saved, 1) != 0)
             unsetenv("MYSQL_PWD");
@@ -379,14 +461,18 @@ static int check_replicas(const struct setup *s, const struct setup_database *d,
 
 static int prepare_mariadb(const struct setup *s, const struct setup_database *d, struct tx_error *e)
 {
-    int rc = setup_run_script(s, d, &(struct setup_script){"mariadb", put_mariadb_preamble, run_sql}, e);
+    int rc = setup_run_script(s, d, &(struct setup_script){"mariadb", put_mariadb_hash, run_sql}, e);
 
+    if (rc == TX_EDENIED) {
+        fputs("Trying again with the password itself\n", s->progress);
+        rc = setup_run_script(s, d, &(struct setup_script){"mariadb", put_mariadb_password, run_sql}, e);
+    }
     return rc == TX_OK ? check_replicas(s, d, &dialect_mariadb, e) : rc;
 }
 
 static int prepare_mysql(const struct setup *s, const struct setup_database *d, struct tx_error *e)
 {
-    int rc = setup_run_script(s, d, &(struct setup_script){"mysql", put_mysql_preamble, run_sql}, e);
+    int rc = setup_run_script(s, d, &(struct setup_script){"mysql", put_mysql_hash, run_sql}, e);
 
     return rc == TX_OK ? check_replicas(s, d, &dialect_mysql, e) : rc;
 }

@@ -219,6 +219,7 @@ static void put_preamble(FILE *f, const struct setup *s, const struct setup_data
     setup_put_quoted(f, "\\set applications ", s->applications, "\n");
     if (s->has_keepalive)
         fputs("\\set keepalive on\n", f);
+    fprintf(f, "\\set regrant %s\n", s->options->regrant ? "on" : "off");
     fprintf(f, "\\set new_installation %s\n", s->has_witnesses ? "on" : "off");
     put_scram_secret(f, password);
     fputs("SELECT format('CREATE ROLE %I LOGIN PASSWORD %L', :'agent', :'secret')\n"

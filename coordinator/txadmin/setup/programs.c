@@ -52,10 +52,10 @@ static int spawn_program(pid_t *pid, const char *const *argv, int input, int out
     return error;
 }
 
-int setup_run_program(const struct setup *s, const char *const *argv, FILE *input, struct tx_error *e)
+int setup_run_into(FILE *output, const char *const *argv, FILE *input, struct tx_error *e)
 {
     pid_t pid = 0;
-    int status, error = spawn_program(&pid, argv, fileno(input != NULL ? input : stdin), fileno(s->progress));
+    int status, error = spawn_program(&pid, argv, fileno(input != NULL ? input : stdin), fileno(output));
 
     if (error != 0)
         return err_set(e, TX_EIO, "cannot run %s: %s", argv[0],
@@ -65,16 +65,18 @@ int setup_run_program(const struct setup *s, const char *const *argv, FILE *inpu
     return TX_OK;
 }
 
+int setup_run_program(const struct setup *s, const char *const *argv, FILE *input, struct tx_error *e)
+{
+    return setup_run_into(s->progress, argv, input, e);
+}
+
 FILE *setup_capture_program(const char *const *argv, FILE *input)
 {
     FILE *output = tmpfile();
-    pid_t pid = 0;
-    int status;
 
     if (output == NULL)
         return NULL;
-    if (spawn_program(&pid, argv, fileno(input != NULL ? input : stdin), fileno(output)) == 0 &&
-        waitpid(pid, &status, 0) == pid && status == 0 && fseek(output, 0, SEEK_SET) == 0)
+    if (setup_run_into(output, argv, input, NULL) == TX_OK && fseek(output, 0, SEEK_SET) == 0)
         return output;
     fclose(output);
     return NULL;

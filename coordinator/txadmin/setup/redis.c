@@ -201,7 +201,8 @@ static int discover_servers(struct redis_servers *servers, const struct redis_se
 /* The agent's user */
 
 /* Writes ACL SETUSER with the password's hash. Without a password, the command only adds the rights. */
-static const char *format_setuser(char out[REDIS_SCRIPT_SIZE], const char *user, const char *password)
+static const char *format_setuser(char out[REDIS_SCRIPT_SIZE], const char *user, const char *password,
+                                  bool grants_all)
 {
     uint8_t hash[crypto_hash_sha256_BYTES];
     char hex[2 * sizeof hash + 1];
@@ -211,18 +212,32 @@ static const char *format_setuser(char out[REDIS_SCRIPT_SIZE], const char *user,
         crypto_hash_sha256(hash, (const uint8_t *)password, strlen(password));
         n += (size_t)sprintf(out + n, " on #%s", sodium_bin2hex(hex, sizeof hex, hash, sizeof hash));
     }
-    snprintf(out + n, REDIS_SCRIPT_SIZE - n, " %s", REDIS_RIGHTS);
+    snprintf(out + n, REDIS_SCRIPT_SIZE - n, " %s%s", grants_all ? REDIS_OPTIONAL_RIGHTS " " : "",
+             REDIS_REQUIRED_RIGHTS);
     return out;
 }
 
-static int create_user(struct redis_client *c, const char *user, const char *password, struct tx_error *e)
+/* Whether an existing user has never served an agent, which needs EVAL for everything. If the server does not
+ * say, the user counts as prepared. */
+static bool is_unprepared(struct redis_client *c, const char *user)
+{
+    char command[REDIS_SCRIPT_SIZE];
+
+    strcpy(command + format_quoted(command, "ACL DRYRUN", user), " EVAL return 0");
+    return strstr(redis_client_ask(c, command), "'eval'") != NULL;
+}
+
+static int create_user(const struct setup *s, struct redis_client *c, const char *user, const char *password,
+                       struct tx_error *e)
 {
     char command[REDIS_SCRIPT_SIZE];
 
     format_quoted(command, "ACL GETUSER", user);
     /* The reply is nil for an unknown user, and otherwise begins with "flags". */
-    if (*redis_client_ask(c, command) == '\0' || strcmp(c->reply[0], "flags") == 0)
-        redis_client_ask(c, format_setuser(command, user, *c->reply[0] == '\0' ? password : NULL));
+    if (*redis_client_ask(c, command) == '\0')
+        redis_client_ask(c, format_setuser(command, user, password, true));
+    else if (strcmp(c->reply[0], "flags") == 0)
+        redis_client_ask(c, format_setuser(command, user, NULL, s->options->regrant || is_unprepared(c, user)));
     if (strcmp(c->reply[0], "OK") == 0)
         return TX_OK;
     return err_set(e, TX_EREFUSED,
@@ -268,10 +283,10 @@ static bool is_answering(struct redis_client *c)
 }
 
 /* `name` begins each message. */
-static int prepare_server(struct redis_client *c, const char *name, const char *user, const char *password,
-                          struct tx_error *e)
+static int prepare_server(const struct setup *s, struct redis_client *c, const char *name, const char *user,
+                          const char *password, struct tx_error *e)
 {
-    if (create_user(c, user, password, e) != TX_OK)
+    if (create_user(s, c, user, password, e) != TX_OK)
         return err_wrap(e, e->code, "%s", name);
     save_users(c, name);
     report_settings(c, name);
@@ -298,7 +313,7 @@ static int prepare_all_servers(const struct setup *s, const struct setup_databas
             return err_wrap(e, e->code, "%s", d->name);
         if (!is_answering(&c))
             complain("warning: %s: the server does not answer. Run this setup again when it is back", name);
-        else if (prepare_server(&c, name, r->user, password, e) != TX_OK)
+        else if (prepare_server(s, &c, name, r->user, password, e) != TX_OK)
             return e->code;
     }
     return TX_OK;
@@ -317,15 +332,35 @@ static int run_commands(const struct setup *s, const struct setup_database *d, c
     if (!is_answering(&c))
         return err_set(e, TX_EREFUSED, "%s: the server does not answer. Start it, or correct --database",
                        d->name);
-    return prepare_server(&c, d->name, r->user, password, e);
+    return prepare_server(s, &c, d->name, r->user, password, e);
 }
 
-/* Prints the explanation to standard error, because the client accepts no comments. */
-static int print_commands(const struct setup_database *d, const char *user, const char *password,
-                          struct tx_error *e)
+/* Whether the agent's settings `known` already have this user on this server. */
+static bool has_same_login(const char *known, const struct setup_database *d)
 {
-    char command[REDIS_SCRIPT_SIZE];
+    static const char *const keywords[] = {"user", "host", "port", "unix_socket", "master_name"};
+    char kind[SETUP_KIND_SIZE], old[SETUP_TEXT_SIZE], new[SETUP_TEXT_SIZE];
+    const char *settings = setup_split_kind(known, kind);
 
+    for (size_t i = 0; i < sizeof keywords / sizeof *keywords; i++) {
+        if (strcmp(setup_find_pair(settings, keywords[i], "", old),
+                   setup_database_value(d, keywords[i], "", new)) != 0)
+            return false;
+    }
+    return true;
+}
+
+/* Prints the explanation to standard error, because the client accepts no comments. Setup cannot ask the server
+ * here, so the agent's settings show whether this is the first run. */
+static int print_commands(const struct setup *s, const struct setup_database *d, const char *user,
+                          const char *password, struct tx_error *e)
+{
+    char command[REDIS_SCRIPT_SIZE], known[SETUP_SETTINGS_SIZE] = "";
+    bool grants_all;
+
+    if (setup_read_resource(s, d->name, known, e) != TX_OK)
+        return e->code;
+    grants_all = s->options->regrant || !has_same_login(known, d);
     fprintf(stderr,
             "Resource %s: run this with redis-cli as an administrator, on the primary and each replica of",
             d->name);
@@ -333,7 +368,10 @@ static int print_commands(const struct setup_database *d, const char *user, cons
     fputs(". If the server has an aclfile, write ACL SAVE in place of CONFIG REWRITE. If the user exists, "
           "leave out \"on #...\".\n",
           stderr);
-    if (printf("%s\nCONFIG REWRITE\n", format_setuser(command, user, password)) < 0 || fflush(stdout) != 0)
+    if (!grants_all)
+        fputs("These are only the required rights. For a new user, run setup again with --regrant.\n", stderr);
+    if (printf("%s\nCONFIG REWRITE\n", format_setuser(command, user, password, grants_all)) < 0 ||
+        fflush(stdout) != 0)
         return err_set(e, TX_EIO, "cannot write the commands for %s: %s", d->name, strerror(errno));
     return TX_OK;
 }
@@ -348,7 +386,7 @@ static int prepare(const struct setup *s, const struct setup_database *d, struct
     if (rc == TX_OK && password == created)
         rc = setup_load_password(s, d, created, e);
     if (rc == TX_OK)
-        rc = s->options->print_sql ? print_commands(d, r.user, password, e)
+        rc = s->options->print_sql ? print_commands(s, d, r.user, password, e)
                                    : run_commands(s, d, &r, password, e);
     redis_settings_release(&r);
     return rc;

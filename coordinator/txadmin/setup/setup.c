@@ -58,6 +58,8 @@ int setup_begin(struct setup *s, const struct arguments *a, struct tx_error *e)
         return err_set(e, TX_EINVAL, "setup creates its own keys; leave out --insecure and --keys");
     if (a->json && a->setup.print_sql)
         return err_set(e, TX_EINVAL, "give either --json or --print-sql");
+    if (a->setup.regrant && a->setup.n_databases == 0)
+        return err_set(e, TX_EINVAL, "--regrant needs --database for each database that it is meant for");
     if (check_witness_option(&a->setup, e) != TX_OK || check_tls_option(&a->setup, e) != TX_OK)
         return e->code;
     if (a->setup.tls != NULL)

@@ -283,6 +283,15 @@ enum exit_status setup_start_agent(const struct setup *s, const struct arguments
  * ASSENT_COORDINATORS, which may name another group. */
 enum exit_status setup_start_node(struct setup *s, const struct arguments *a, struct setup_access *out);
 
+/* greeting.c */
+
+/* What a MariaDB or MySQL server says before a login. Both are false if it does not answer. */
+struct setup_greeting {
+    bool is_mariadb, lacks_tls;
+};
+
+struct setup_greeting setup_read_greeting(const char *settings);
+
 /* sql.c: for the kinds that have a script sql/setup-KIND.sql */
 
 struct setup_script {
@@ -311,6 +320,8 @@ int setup_find_file(const char *installed, const char *built, const char *name, 
 /* Runs a program from PATH, with `input` as its standard input, or txadmin's own if that is NULL. Fails unless
  * it exits with 0. */
 int setup_run_program(const struct setup *s, const char *const *argv, FILE *input, struct tx_error *e);
+/* Like setup_run_program(), but the program's output goes to `output` instead of s->progress. */
+int setup_run_into(FILE *output, const char *const *argv, FILE *input, struct tx_error *e);
 /* Returns the output of a program from PATH, or NULL if it fails. The caller closes the stream. `input` is as
  * for setup_run_program(). */
 FILE *setup_capture_program(const char *const *argv, FILE *input);

@@ -119,7 +119,8 @@ TEST(test_urls_of_each_kind_work_and_their_passwords_stay_hidden)
 {
     assert_script("start bank_a=$A bank_b=$B jobs=redis://shop:it%27s%20%23hunter2@${R#*//}; transfer;"
                   "tr '\\0' ' ' </proc/$dev/cmdline; echo \"$variables\"; txadmin resource test jobs;"
-                  "txadmin doctor >found; if grep '^  note ' found; then false; fi;"
+                  "txadmin doctor >found || grep '^1 error' found; grep -q 'without a password' found;"
+                  "if grep '^  note ' found; then false; fi;"
                   "txadmin dev $R || stop; is_clean",
                   0, WORLD_ARGS("committed    bank_a,bank_b", "already runs"));
     assert_moved(10);

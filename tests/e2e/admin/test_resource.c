@@ -196,21 +196,26 @@ static bool test_names_the_password(void *arg)
     return named;
 }
 
-static void set_up_again(const char *variable)
+static void assert_set_up(const char *database, const char *variable, int code)
 {
-    char conninfo[WORLD_PATH_SIZE];
-    struct world_output o = world_psql(kit.world, world_server_conninfo(kit.bank[1], "postgres", conninfo),
-                                       "sql/setup-postgresql.sql", WORLD_ARGS("applications=app", variable));
+    char conninfo[WORLD_PATH_SIZE], place[2 * WORLD_PATH_SIZE];
+    struct world_output o;
 
-    if (o.code != 0)
-        fail_msg("the set-up failed: %s", o.error);
+    snprintf(place, sizeof place, "%s dbname=%s", world_server_conninfo(kit.bank[1], "postgres", conninfo),
+             database);
+    o = world_psql(kit.world, place, "sql/setup-postgresql.sql", WORLD_ARGS("applications=app", variable));
+    if (o.code != code)
+        fail_msg("the set-up has ended with %d: %s", o.code, o.error);
     world_output_release(&o);
 }
 
-static bool inherits(void)
+static long long count_optional_rights(void)
 {
-    return world_sql_number(kit.bank[1],
-                            "SELECT rolinherit::int FROM pg_roles WHERE rolname = 'assent_agent'") == 1;
+    return world_sql_number(
+        kit.bank[1],
+        "SELECT pg_has_role('assent_agent', 'pg_read_all_stats', 'MEMBER')::int"
+        " + pg_has_role('assent_agent', 'pg_signal_backend', 'MEMBER')::int"
+        " + has_function_privilege('assent_agent', 'pg_create_restore_point(text)', 'EXECUTE')::int");
 }
 
 /* Adds or removes resources that no agent serves. */
@@ -440,22 +445,31 @@ TEST(test_missing_grants)
     world_sql(kit.bank[1], "REVOKE app FROM assent_agent");
     assert_test(FINDINGS, "GRANT pg_signal_backend, pg_read_all_stats");
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), DONE, "GRANT pg_signal_backend, pg_read_all_stats");
-    set_up_again("applications=app");
+    assert_set_up("bank", "regrant=on", 0);
     assert_test(DONE, "ok");
 }
 
-/* An operator who reruns the script to add an application need not repeat the options of the first run. */
-TEST(test_set_up_again_widens_no_rights)
+TEST(test_revoked_rights_return_only_on_request)
 {
-    assert_true(inherits());
-    set_up_again("inherit=off");
-    assert_false(inherits());
-    set_up_again("applications=app");
-    assert_false(inherits());
-    set_up_again("inherit=on");
-    assert_true(inherits());
-    set_up_again("applications=app");
-    assert_true(inherits());
+    world_sql(kit.bank[1], "REVOKE pg_read_all_stats, pg_signal_backend FROM assent_agent;"
+                           "REVOKE ALL ON FUNCTION pg_create_restore_point(text) FROM assent_agent");
+    assert_set_up("bank", "keepalive=off", 0);
+    assert_set_up("postgres", "keepalive=off", 0);
+    assert_int_equal(count_optional_rights(), 0);
+    assert_set_up("bank", "regrant=on", 0);
+    assert_int_equal(count_optional_rights(), 3);
+}
+
+TEST(test_inherit_off_is_refused_unless_the_role_inherits_nothing)
+{
+    assert_set_up("bank", "inherit=off", 3);
+    world_sql(kit.bank[1], "ALTER ROLE assent_agent NOINHERIT");
+    assert_set_up("bank", "inherit=off", 0);
+    assert_set_up("bank", "regrant=on", 0);
+    assert_int_equal(
+        world_sql_number(kit.bank[1], "SELECT rolinherit::int FROM pg_roles WHERE rolname = 'assent_agent'"),
+        0);
+    world_sql(kit.bank[1], "ALTER ROLE assent_agent INHERIT");
 }
 
 /* A standby is refused with a remedy. If the settings list both servers, the agent picks the primary. */

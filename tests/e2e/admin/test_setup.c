@@ -158,6 +158,7 @@ TEST(test_mistakes_change_nothing)
         {"setup --database \"a $K $B\"'`'", "a name with `"},
         {"setup --database=\"a postgresql $A\"{,}", "given twice"},
         {"setup --database={1..9}", "at most 8"},
+        {"setup --regrant", "--regrant needs --database"},
         {"setup --witness=yes", "--witness takes on or off"},
         {"setup --witness=on", "name at least one database"},
         {"setup --witness=on --join join", "run setup --witness=on separately"},
@@ -230,6 +231,7 @@ TEST(test_a_first_run_keeps_a_chosen_silence_timeout)
 
 TEST(test_a_second_run_adds_a_database)
 {
+    world_sql(kit.bank[1], "SET GLOBAL general_log_file = 'general.log', GLOBAL general_log = ON");
     assert_command("sha256sum \"$node\"/{*.key,*.pass,keys,txcoordd.pid} >sums;"
                    "printf 'connections = 8 # mine\\r\\n' >>\"$node/txagentd.conf\";"
                    "setup --database \"bank_b $K $B\" --applications app >said || { cat said; false; };"
@@ -243,6 +245,52 @@ TEST(test_a_second_run_adds_a_database)
             kit.bank[1],
             "SELECT COUNT(*) FROM mysql.user WHERE user = 'assent_agent' AND authentication_string = ''"),
         0);
+}
+
+TEST(test_that_run_has_sent_a_hash_and_used_tls)
+{
+    world_sql(kit.bank[1], "SET GLOBAL general_log = OFF");
+    assert_command("grep -acFf \"$node/$K.pass\" bank_b.db/general.log", 1, "0");
+    assert_command("grep -aq 'root@.* using SSL' bank_b.db/general.log;"
+                   "grep -ac 'assent_agent@.* using TCP' bank_b.db/general.log || echo none",
+                   0, "0\nnone");
+}
+
+TEST(test_doctor_fails_while_the_agent_needs_no_password)
+{
+    world_sql(kit.bank[1], "CREATE USER bare@'127.0.0.1'");
+    assert_command("cp \"$node/txagentd.conf\" kept; (umask 077; echo >empty);"
+                   "add \"bank_b $K $B user=bare password_file=empty\"",
+                   3, "without a password");
+    assert_command("cp kept \"$node/txagentd.conf\"; setup", 0, "0 errors");
+    world_sql(kit.bank[1], "DROP USER bare@'127.0.0.1'");
+}
+
+static long long count_optional_rights(void)
+{
+    return world_sql_number(kit.bank[0],
+                            "SELECT pg_has_role('assent_agent', 'pg_signal_backend', 'MEMBER')::int") +
+           world_sql_number(kit.bank[1], "SELECT delete_priv = 'Y' FROM mysql.db WHERE user = 'assent_agent'");
+}
+
+TEST(test_revoked_rights_return_only_on_request)
+{
+    world_sql(kit.bank[0], "REVOKE pg_signal_backend FROM assent_agent");
+    world_sql(kit.bank[1], "REVOKE DELETE ON bank.* FROM assent_agent@'127.0.0.1'");
+    assert_command("add 'bank_a postgresql' --database \"bank_b $K\"", 0, "0 errors");
+    assert_int_equal(count_optional_rights(), 0);
+    assert_command("add 'bank_a postgresql' --database \"bank_b $K\" --regrant", 0, "0 errors");
+    assert_int_equal(count_optional_rights(), 2);
+}
+
+/* The printed SQL is meant for a server on another machine. */
+TEST(test_an_account_for_some_hosts_gets_no_twin_for_all)
+{
+    world_sql(kit.bank[1], "CREATE USER far@'10.1.%%' IDENTIFIED BY 'x'");
+    assert_command("node=$PWD/far; add \"b $K host=db.invalid user=far\" --print-sql >far.sql;"
+                   "$K --no-defaults -h 127.0.0.1 -P $b -u root <far.sql",
+                   0, "ready");
+    assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM mysql.user WHERE user = 'far'"), 1);
 }
 
 TEST(test_the_application_commits)
@@ -448,10 +496,14 @@ TEST(test_validates_passwords_only_mysql)
 {
     world_sql(kit.bank[1], "INSTALL COMPONENT 'file://component_validate_password'");
     assert_command("add \"bank_b mysql $B user=checked\"", 0, "The node is running");
-    assert_command("umask 077; echo simple >my.pass; add \"bank_b mysql $B user=own passfile=my.pass\"", 1,
-                   "password does not satisfy");
-    assert_command("echo \"It's 1 \\\\better\" >my.pass; add \"bank_b mysql $B user=own passfile=my.pass\"", 0,
+    assert_command(
+        "umask 077; echo \"It's 1 \\\\better\" >my.pass; add \"bank_b mysql $B user=own passfile=my.pass\"", 0,
+        "The node is running");
+    assert_command("printf %0256d 1 >my.pass; add \"bank_b mysql $B user=long passfile=my.pass\"", 0,
                    "The node is running");
+    assert_command(
+        "umask 077; printf %0257d 1 >too.long; add \"bank_b mysql $B user=longer passfile=too.long\"", 1,
+        "at most 256 bytes");
     assert_command("grep -a -e better -e \"AS 'AZaz\" -e \"$(cat \"$node/mysql.pass\")\" bank_b.db/binlog.0*",
                    1, "");
 }
@@ -467,6 +519,11 @@ TEST(test_validates_passwords_only_mariadb)
                    "password validation rejects the agent's password");
     assert_command("echo \"It's 1 \\\\better\" >my.pass; add \"bank_b $K $B user=own passfile=my.pass\"", 0,
                    "The node is running");
+    assert_command("add \"bank_b $K $B user=own passfile=my.pass\" >out; grep -c validates out", 1, "0");
+    assert_command(
+        "node=$PWD/far; add \"b $K $B user=printed\" --print-sql | mariadb --no-defaults -h 127.0.0.1 "
+        "-P $b -u root 2>&1 | grep ^ERROR",
+        0, "Create the agent's user yourself");
     assert_command("mariadb --no-defaults -h 127.0.0.1 -P $b -u root --init-command=\"SET @agent = 'by_hand'\" "
                    "<${1%/*}/../../sql/setup-mariadb.sql 2>&1 | grep ^ERROR",
                    0, "This server validates passwords");
@@ -508,7 +565,8 @@ TEST(test_password_files_as_windows_saves_them)
         "sql() { txadmin setup --directory saved --print-sql --applications app --database \"$1\"; };"
         "mkdir -m 700 saved; printf '\\xEF\\xBB\\xBFsesame\\r\\n' >saved/$K.pass;"
         "printf '\\xEF\\xBB\\xBF*:*:*:*:sesame\\r\\n' >saved/postgresql.pass;"
-        "sql \"b $K $B\" >saved.sql; grep \"'sesame'\" saved.sql;"
+        "sql \"b $K $B\" >saved.sql; grep -F \"'*$(printf sesame | openssl sha1 -binary | sha1sum |"
+        " cut -c -40 | tr a-f A-F)'\" saved.sql;"
         "sql \"a postgresql $A\"",
         2, "without a byte-order mark");
 }

@@ -11,7 +11,8 @@ static void replace_agent(const char *name, const char *more)
 {
     char resource[WORLD_LINE_SIZE];
 
-    snprintf(resource, sizeof resource, "--resource.bank_b=%s host=127.0.0.1 port=%u dbname=bank user=root %s",
+    snprintf(resource, sizeof resource,
+             "--resource.bank_b=%s host=127.0.0.1 port=%u dbname=bank user=assent_agent %s",
              world_server_kind(kit.bank[1]), world_server_port(kit.bank[1]), more);
     assert_int_equal(world_process_stop(kit.agent[1]), 0);
     kit.agent[1] = agent.process = world_agent_new(

@@ -178,7 +178,7 @@ TEST(test_another_reason)
     await_reason("connect");
     world_server_start(bank);
     await_reason("denied");
-    world_sql(bank, "ALTER USER assent_agent@'127.0.0.1' IDENTIFIED BY ''");
+    world_sql(bank, "ALTER USER assent_agent@'127.0.0.1' IDENTIFIED BY '" WORLD_AGENT_PASSWORD "'");
     turn_until(&seen.up);
 }
 
@@ -530,7 +530,7 @@ TEST(test_unfit_servers)
     /* The user exists, because MySQL gives an unknown one a random method to log in, with varying errors. */
     world_sql(bank, "CREATE USER nobody@127.0.0.1 IDENTIFIED BY 'unknown'");
     assert_down("user=nobody", "nobody");
-    assert_down("user=app", script);
+    assert_down("user=app password=''", script);
     assert_down("ssl=on", "TLS");
     assert_down("host=no.such.host.invalid", "resolved");
     world_sql(bank, "SET GLOBAL innodb_flush_log_at_trx_commit = 2");

@@ -51,7 +51,7 @@ static void assert_names_are_literal(const char *agent, const char *mode)
     snprintf(variables, sizeof variables,
              "SET sql_mode = '%s', @agent = '%s@127.0.0.1', @databases = 'my_shop, 5%%,a`b, c\\\\d'", mode,
              agent);
-    assert_script("root", "setup", variables, "ready");
+    assert_script("root", "setup", variables, "next");
     for (size_t i = 0; i < sizeof granted / sizeof *granted; i++) {
         world_sql(bank, "CREATE DATABASE IF NOT EXISTS `%s`",
                   strcmp(granted[i], "a`b") == 0 ? "a``b" : granted[i]);
@@ -81,7 +81,7 @@ static void assert_granted_in_locale(const char *locale, const char *typed, cons
              "SET @agent = '%s@127.0.0.1', @applications = '%s_app@127.0.0.1', @databases = '%s'", typed, typed,
              typed);
     setenv("LC_ALL", locale, 1);
-    assert_script("root", "setup", variables, "ready");
+    assert_script("root", "setup", variables, "next");
     unsetenv("LC_ALL");
     assert_int_equal(try_as(name, name, "DO 0"), 0);
     assert_int_equal(try_as(application, "assent", "SELECT 1 FROM receipt"), 0);
@@ -152,21 +152,125 @@ TEST(test_a_server_that_does_not_detach_is_reported, .only_if = world_is_mysql)
     world_sql(bank, "SET GLOBAL xa_detach_on_prepare = ON");
 }
 
-TEST(test_a_new_agent_needs_a_password, .only_if = world_is_mysql)
+TEST(test_a_new_agent_needs_a_password)
 {
-    world_sql(bank, "INSTALL COMPONENT 'file://component_validate_password'");
+    if (world_is_mysql())
+        world_sql(bank, "INSTALL COMPONENT 'file://component_validate_password'");
     assert_script("root", "setup", "SET @agent = 'anywhere'", "ready");
-    world_sql(bank, "UNINSTALL COMPONENT 'file://component_validate_password'");
+    if (world_is_mysql())
+        world_sql(bank, "UNINSTALL COMPONENT 'file://component_validate_password'");
     assert_int_equal(try_as("anywhere", NULL, "DO 0"), LOGIN_DENIED);
+    world_sql(bank, "ALTER USER anywhere IDENTIFIED BY ''");
+    assert_int_equal(try_as("anywhere", NULL, "DO 0"), 0);
 }
 
-TEST(test_an_unknown_application_is_explained, .only_if = world_is_mysql)
+static long long count_accounts(const char *user)
 {
-    struct world_output o = world_server_script(bank, "root", "setup", "SET @applications = 'nobody'");
+    return world_sql_number(bank, "SELECT COUNT(*) FROM mysql.user WHERE user = '%s'", user);
+}
+
+/* In this SQL mode, MariaDB's GRANT creates a missing user without a password. */
+TEST(test_an_unknown_application_is_explained)
+{
+    struct world_output o =
+        world_server_script(bank, "root", "setup", "SET sql_mode = '', @applications = 'nobody'");
 
     assert_int_equal(o.code, 1);
     assert_non_null(strstr(o.error, "has no account"));
+    assert_int_equal(count_accounts("nobody"), 0);
     world_output_release(&o);
+}
+
+TEST(test_the_existing_account_is_the_default)
+{
+    assert_script("root", "setup", "SET @databases = 'another'", "ready");
+    assert_int_equal(count_accounts("assent_agent"), 1);
+    assert_int_equal(
+        world_sql_number(bank, "SELECT COUNT(*) FROM mysql.db WHERE db = 'another' AND host = '127.0.0.1'"), 1);
+}
+
+static void leave_open(const char *account)
+{
+    world_sql(bank, "CREATE USER %s; GRANT SELECT, INSERT, UPDATE, DELETE ON assent.receipt TO %s", account,
+              account);
+}
+
+TEST(test_an_open_second_account_is_dropped_only_mariadb)
+{
+    leave_open("assent_agent@localhost");
+    assert_script("root", "setup", "DO 0", "dropped `assent_agent`@`localhost`");
+    assert_int_equal(count_accounts("assent_agent"), 1);
+    world_sql(bank, "CREATE USER custom IDENTIFIED BY 'x'");
+    leave_open("assent_agent@localhost");
+    assert_script("root", "setup", "SET @agent = 'custom'", "ready");
+    assert_int_equal(count_accounts("assent_agent"), 1);
+}
+
+TEST(test_an_open_account_stays_if_an_agent_may_need_it_only_mariadb)
+{
+    MYSQL *my = mysql_init(NULL);
+
+    leave_open("needy@'127.0.0.1'");
+    assert_script("root", "setup", "SET @agent = 'needy@127.0.0.1'", "set a password for `needy`@`127.0.0.1`");
+    assert_script("root", "setup", "SET @agent = 'needy@mistyped'", "set a password for `needy`@`127.0.0.1`");
+    assert_non_null(mysql_real_connect(my, "127.0.0.1", "needy", "", NULL, world_server_port(bank), NULL, 0));
+    world_sql(bank, "CREATE USER needy IDENTIFIED BY 'x'");
+    assert_script("root", "setup", "SET @agent = 'needy'", "set a password for `needy`@`127.0.0.1`");
+    assert_int_equal(count_accounts("needy"), 3);
+    mysql_close(my);
+}
+
+TEST(test_an_account_with_another_secret_stays_only_mariadb)
+{
+    leave_open("safe@localhost");
+    leave_open("safe@'127.0.0.1'");
+    world_sql(bank,
+              "ALTER USER safe@localhost IDENTIFIED VIA unix_socket; ALTER USER safe@'127.0.0.1' REQUIRE X509;"
+              "CREATE USER safe IDENTIFIED BY 'x'");
+    assert_script("root", "setup", "SET @agent = 'safe'", "ready");
+    assert_int_equal(count_accounts("safe"), 3);
+}
+
+/* Counts three of the optional rights. */
+static long long count_rights(void)
+{
+    return world_sql_number(
+        bank,
+        "SELECT (SELECT COUNT(*) FROM information_schema.user_privileges"
+        "        WHERE grantee LIKE '%%modest%%' AND privilege_type LIKE 'CONNECTION_ADMIN')"
+        " + (SELECT COUNT(*) FROM mysql.tables_priv WHERE user LIKE '%%modest' AND table_name = 'threads')"
+        " + (SELECT COUNT(*) FROM mysql.db WHERE user LIKE '%%modest' AND delete_priv = 'Y')");
+}
+
+TEST(test_revoked_rights_return_only_on_request)
+{
+#define MODEST "SET @agent = '`it''s modest`@LOCALHOST', @databases = 'my_café"
+    world_sql(bank, "CREATE USER `it's modest`@localhost IDENTIFIED BY 'x'");
+    assert_script("root", "setup", MODEST "'", "ready");
+    assert_int_equal(count_rights(), 3);
+    world_sql(bank,
+              "SET NAMES utf8mb4; REVOKE PROCESS, %s ON *.* FROM `it's modest`@localhost;"
+              "REVOKE SELECT ON performance_schema.threads FROM `it's modest`@localhost;"
+              "REVOKE DELETE ON `my\\_café`.* FROM `it's modest`@localhost",
+              world_is_mysql() ? "CONNECTION_ADMIN" : "CONNECTION ADMIN");
+    assert_script("root", "setup", MODEST "'", "ready");
+    assert_int_equal(count_rights(), 0);
+    assert_int_equal(
+        world_sql_number(bank, "SELECT process_priv = 'Y' FROM mysql.user WHERE user LIKE '%%modest'"), 1);
+    assert_script("root", "setup", MODEST ", second'", "ready");
+    assert_int_equal(count_rights(), 1);
+    assert_script("root", "setup", MODEST "', @regrant = 'on'", "ready");
+    assert_int_equal(count_rights(), 4);
+}
+
+TEST(test_rights_of_a_role_or_on_a_table_count_as_prepared)
+{
+    world_sql(bank,
+              "DROP USER `it's modest`@localhost; CREATE USER modest IDENTIFIED BY 'x'; CREATE ROLE narrow;"
+              "GRANT narrow TO modest; GRANT ALL ON assent.receipt TO narrow;"
+              "GRANT SELECT ON bank.accounts TO narrow");
+    assert_script("root", "setup", "SET @agent = 'modest', @databases = 'bank'", "ready");
+    assert_int_equal(count_rights(), 0);
 }
 
 /* MySQL lets a user who may update its grant tables pass on any dynamic right. */

@@ -31,15 +31,20 @@ static void run_as(const char *user, const char *conninfo, const char *sql)
 
 /* Runs the setup script, and expects `left` among the remaining steps that it prints. NULL expects only the
  * step about the number of slots. */
-static void set_up_as(const char *user, const char *left)
+static void set_up_with(const char *user, const char *variable, const char *left)
 {
     char conninfo[WORLD_PATH_SIZE];
     struct world_output o = world_psql(kit.world, shop(user, conninfo), "sql/setup-postgresql.sql",
-                                       WORLD_ARGS("agent=shop_agent", "applications=clerk,stranger"));
+                                       WORLD_ARGS("agent=shop_agent", "applications=clerk,stranger", variable));
 
     if (o.code != 0 || strstr(o.text, left == NULL ? "(1 row)" : left) == NULL)
         fail_msg("%s: exit code %d: %s%s", user, o.code, o.text, o.error);
     world_output_release(&o);
+}
+
+static void set_up_as(const char *user, const char *left)
+{
+    set_up_with(user, NULL, left);
 }
 
 FIXTURE(open_group)
@@ -112,7 +117,8 @@ TEST(test_a_function_of_the_administrator_is_not_called)
 
 TEST(test_a_superuser_completes_it)
 {
-    set_up_as("postgres", NULL);
+    set_up_as("postgres", "with regrant=on");
+    set_up_with("postgres", "regrant=on", NULL);
     set_up_as("admin", "max_prepared_transactions is");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "shop"), DONE, "can be read");
     assert_false(world_server_logged(server, "called by"));

@@ -134,6 +134,23 @@ TEST(test_the_user_has_just_enough_rights)
 }
 
 /* Existing keys of each type make the vote use every command that the scripts have. */
+TEST(test_revoked_rights_return_only_on_request)
+{
+    static const char rules[] = "; redis-cli -p $PORT ACL DRYRUN assent_agent INCR other;"
+                                "redis-cli -p $PORT ACL DRYRUN assent_agent SET other 1;"
+                                "redis-cli -p $PORT ACL DRYRUN assent_agent WAIT 0 0";
+    static const char *const runs[][2] = {{"add ''", "'other' key\nOK"},
+                                          {"add '' --print-sql | redis-cli -p $PORT", "'other' key\nOK"},
+                                          {"add '' --regrant", "OK\nOK\nOK"}};
+    char command[512];
+
+    for (size_t i = 0; i < sizeof runs / sizeof *runs; i++) {
+        world_redis_do(kit.redis, "ACL SETUSER assent_agent resetkeys ~assent:* -incr -wait");
+        snprintf(command, sizeof command, "{ %s; } >out%s", runs[i][0], rules);
+        assert_shell(command, 0, runs[i][1]);
+    }
+}
+
 TEST(test_an_application_commits)
 {
     static const char *const commands[][5] = {{"LPUSH", "l", "x"},        {"SADD", "s", "x"},

@@ -121,7 +121,8 @@ static inline void open_rm(const char *more)
         .loop = &loop, .name = "bank", .settings = settings, .connections = CONNECTIONS, .status = status};
     struct tx_error e;
 
-    snprintf(settings, sizeof settings, "%s %s", world_server_conninfo(bank, "assent_agent", conninfo), more);
+    snprintf(settings, sizeof settings, "%s password='" WORLD_AGENT_PASSWORD "' %s",
+             world_server_conninfo(bank, "assent_agent", conninfo), more);
     seen.reported = false;
     if (ops->open(&rm, &options, &e) != TX_OK)
         fail_msg("open: %s", e.msg);
@@ -253,9 +254,10 @@ static inline long long balance(int id)
 
 static inline MYSQL *session_new(const char *user)
 {
+    const char *password = strcmp(user, "assent_agent") == 0 ? WORLD_AGENT_PASSWORD : "";
     MYSQL *my = mysql_init(NULL);
 
-    if (mysql_real_connect(my, "127.0.0.1", user, "", "bank", world_server_port(bank), NULL, 0) == NULL)
+    if (mysql_real_connect(my, "127.0.0.1", user, password, "bank", world_server_port(bank), NULL, 0) == NULL)
         fail_msg("connect: %s", mysql_error(my));
     return my;
 }

@@ -258,6 +258,8 @@ const char *world_server_kind(const struct world_server *s);                    
 /* Writes the path of a program that comes with a MariaDB or MySQL server to `out`, and returns it. `name` is
  * MySQL's name for it, such as "mysql" or "mysqlbinlog". */
 const char *world_server_program(const struct world_server *s, const char *name, char out[WORLD_PATH_SIZE]);
+/* The password of assent_agent in MariaDB and MySQL. The world's agents have it in MYSQL_PWD. */
+#define WORLD_AGENT_PASSWORD "The agent 1"
 /* Runs a script of sql/ with the client of a MariaDB or MySQL server. `script` is "setup" or "in-doubt".
  * `variables` is a SET statement. */
 struct world_output world_server_script(struct world_server *s, const char *user, const char *script,

@@ -178,6 +178,7 @@ struct world_process *world_agent_new(struct world *w, const char *name, struct 
                                              "--coordinators",
                                              w->coordinators};
     struct world_host *h = new_host(w);
+    struct world_process *agent;
     size_t argc = 7;
 
     new_address(w, h, listen);
@@ -188,7 +189,9 @@ struct world_process *world_agent_new(struct world *w, const char *name, struct 
         argv[argc++] = resources[i];
     }
     world_keys_flags(w, "agent", argv, argc);
-    return make_on(h, w, name, argv, flags);
+    agent = make_on(h, w, name, argv, flags);
+    agent->is_agent = true;
+    return agent;
 }
 
 static struct world_output run_admin(struct world *w, const char *const *args, const char *first)

@@ -37,6 +37,7 @@ struct world_process {
     pid_t pid;     /* 0 before the start and after the process is reaped */
     int status;    /* of waitpid(), when it has ended */
     bool as_server_user;
+    bool is_agent;
     bool armed; /* started with an extra variable, such as a crash point */
     bool has_pipe;
     bool has_input; /* `pipe` is a socket, which also writes to its standard input */

@@ -293,7 +293,7 @@ static void set_up(struct world_server *s)
     if (o.code != 0)
         world_fail(s->world, "sql/setup-%s.sql: %s", s->engine->kind, o.error);
     world_output_release(&o);
-    free(ask(s, "ALTER USER assent_agent@'127.0.0.1' IDENTIFIED BY ''"));
+    free(ask(s, "ALTER USER assent_agent@'127.0.0.1' IDENTIFIED BY '" WORLD_AGENT_PASSWORD "'"));
 }
 
 #define SHARED_OPERATIONS                                                                           \

@@ -133,6 +133,8 @@ static void become_child(const struct world_process *p, const char *env, int log
     dup2(log, 2);
     if (w->coordinators[0] != 0)
         world_child_setenv("ASSENT_COORDINATORS", w->coordinators);
+    if (p->is_agent)
+        world_child_setenv("MYSQL_PWD", WORLD_AGENT_PASSWORD);
     world_keys_enter(w, p->argv[0]);
     if (env != NULL)
         child_putenv(env);

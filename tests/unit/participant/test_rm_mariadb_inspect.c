@@ -289,6 +289,7 @@ static void ask(struct rm_kit *k, const struct situation *s)
 {
     const struct txid id = {1, 2, 3, 4};
 
+    setenv("MYSQL_PWD", "secret", 1); /* or doctor would examine the account too */
     if (s->asked == DIAGNOSE)
         kit_ops->diagnose(k->rm, "assent-0000000000000001-", kit_found, k);
     else if (s->asked == INSPECT)

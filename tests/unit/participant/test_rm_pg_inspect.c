@@ -8,7 +8,7 @@
 /*
  * The columns of `facts` follow enum fact in postgresql/inspect.c: version, user, superuser, slots, prepared,
  * may read statistics, may end sessions, owners that the agent is no member of, superusers, old branches,
- * orphans, database, is a member, roles that it does not inherit from, may read the history, logs enough for
+ * orphans, database, is a member, may read the history, logs enough for
  * restore points, may create them. The later ones are null, because tests/e2e/admin/test_leftovers.c covers
  * them.
  */
@@ -18,7 +18,7 @@ struct situation {
 };
 
 static const struct situation situations[] = {
-    {"(15.4|agent|off|100|79|t|t|NULL|NULL|NULL|NULL|bank|t|NULL|t|t|t)",
+    {"(15.4|agent|off|100|79|t|t|NULL|NULL|NULL|NULL|bank|t|t|t|t)",
      "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
      "ok max_prepared_transactions: 79 of 100 slots are in use; -\n"
      "ok role: every branch that is prepared now can be finished; -\n"
@@ -28,7 +28,7 @@ static const struct situation situations[] = {
      "ok in doubt: nothing has been prepared for more than an hour; -\n"
      "ok orphans: no branches of other coordinator groups; -\n"
      "ok restore points: can be created; -\n"},
-    {"(15.4|agent|on|100|80|f|f|app|boss|NULL|NULL|bank|f|NULL|f|f|t)",
+    {"(15.4|agent|on|100|80|f|f|app|boss|NULL|NULL|bank|f|f|f|t)",
      "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
      "warning max_prepared_transactions: 80 of 100 slots are in use; look for branches in doubt, or ALTER SYS\n"
      "warning role: the agent's role is a superuser; it needs fewer rights; sql/setup-postgresql.sql makes a "
@@ -40,7 +40,7 @@ static const struct situation situations[] = {
      "ok in doubt: nothing has been prepared for more than an hour; -\n"
      "ok orphans: no branches of other coordinator groups; -\n"
      "ok restore points: not possible, because wal_level is minimal; -\n"},
-    {"(15.4|agent|off|0|0|f|f|app|boss|g1 for two hours|g2 for an hour|bank|f|NULL|f|t|f)",
+    {"(15.4|agent|off|0|0|f|f|app|boss|g1 for two hours|g2 for an hour|bank|f|f|t|f)",
      "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
      "error max_prepared_transactions: max_prepared_transactions = 0: nothing can be prepared; ALTER SYSTEM "
      "SET max_prepared_transactio\n"
@@ -59,7 +59,7 @@ static const struct situation situations[] = {
      "If the \n"
      "warning restore points: the agent's role may not call pg_create_restore_point(); if you use txadmin "
      "restore-point, run sq\n"},
-    {"(15.4|agent|off|100|0|t|f|NULL|boss|NULL|NULL|bank|t|NULL|t|t|t)",
+    {"(15.4|agent|off|100|0|t|f|NULL|boss|NULL|NULL|bank|t|t|t|t)",
      "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
      "ok max_prepared_transactions: 0 of 100 slots are in use; -\n"
      "ok pg_read_all_stats: sessions of all roles can be seen; -\n"
@@ -70,7 +70,7 @@ static const struct situation situations[] = {
      "ok in doubt: nothing has been prepared for more than an hour; -\n"
      "ok orphans: no branches of other coordinator groups; -\n"
      "ok restore points: can be created; -\n"},
-    {"(15.4|agent|off|100|0|t|f|NULL|NULL|NULL|NULL|bank|f|NULL|t|t|t)",
+    {"(15.4|agent|off|100|0|t|f|NULL|NULL|NULL|NULL|bank|f|t|t|t)",
      "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
      "ok max_prepared_transactions: 0 of 100 slots are in use; -\n"
      "warning role: agent is a member of no application's role, so branches that applications leave "
