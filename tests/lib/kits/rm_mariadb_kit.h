@@ -121,8 +121,8 @@ static inline void open_rm(const char *more)
         .loop = &loop, .name = "bank", .settings = settings, .connections = CONNECTIONS, .status = status};
     struct tx_error e;
 
-    snprintf(settings, sizeof settings, "%s password='" WORLD_AGENT_PASSWORD "' %s",
-             world_server_conninfo(bank, "assent_agent", conninfo), more);
+    snprintf(settings, sizeof settings, "%s %s %s", world_server_conninfo(bank, "assent_agent", conninfo),
+             strstr(more, "password") == NULL ? "password='" WORLD_AGENT_PASSWORD "'" : "", more);
     seen.reported = false;
     if (ops->open(&rm, &options, &e) != TX_OK)
         fail_msg("open: %s", e.msg);
