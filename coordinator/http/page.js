@@ -258,9 +258,11 @@ function leaderHint(status) {
   if (!leader) return note('Only a leader knows them, and this node has none.');
   const hostOf = (node) => /^tcp:\/\/([\w.-]+|\[[\da-f:]+\]):\d+$/i.exec(node?.address)?.[1];
   const isElsewhere = hostOf(leader) && hostOf(leader) !== hostOf(status.nodes.find((n) => n.node === status.node));
-  const href = `${location.protocol}//${hostOf(leader)}${location.port && `:${location.port}`}/`;
-  return note(`Only the leader knows them. Open the page of node ${leader.node}`,
-    isElsewhere && [', probably at ', element('a', { href }, href)], '.');
+  const href = `https://${hostOf(leader)}${location.port && `:${location.port}`}/`;
+  // Without HTTPS, another machine would refuse the link, so its page needs a tunnel.
+  const place = location.protocol === 'https:' ? [', probably at ', element('a', { href }, href)]
+    : `, through a tunnel to ${hostOf(leader)}`;
+  return note(`Only the leader knows them. Open the page of node ${leader.node}`, isElsewhere && place, '.');
 }
 
 const groupView = (status) => [

@@ -47,10 +47,14 @@ static void print_status_page(const struct dev *d)
 {
     const char *scheme_end = strstr(d->http_listen, "://");
     const char *address = scheme_end != NULL ? scheme_end + strlen("://") : d->http_listen;
-    bool is_everywhere = *address == '*';
+    const char *port = strrchr(address, ':'), *host = "";
 
-    printf("  Status page  http://dev:%s@%s%s/\n", d->token, is_everywhere ? "localhost" : "",
-           address + is_everywhere);
+    /* Browsers refuse to open a wildcard address. */
+    if (*address == '*' || strncmp(address, "0.0.0.0:", 8) == 0)
+        host = "localhost";
+    else if (strncmp(address, "[::]:", 5) == 0)
+        host = "[::1]";
+    printf("  Status page  http://dev:%s@%s%s/\n", d->token, host, *host != '\0' ? port : address);
 }
 
 void dev_print_welcome(const struct dev *d)

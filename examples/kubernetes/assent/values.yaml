@@ -73,6 +73,7 @@ restore:
 
 http:
   # A Secret with tls.crt and tls.key. With it, metrics, probes and the status page use HTTPS.
+  # Without it, only "kubectl port-forward" reaches the status page.
   tlsSecret: ""
 
 # These objects need the Prometheus Operator.
@@ -89,7 +90,7 @@ networkPolicy:
   enabled: false
   clients: # applications, and agents outside this release
     - podSelector: {} # all pods of the namespace
-  monitoring: [] # readers of the metrics and the status page
+  monitoring: [] # readers of the metrics, and with http.tlsSecret of the status page
 
 # These apply to all pods.
 serviceAccountName: "" # an existing account. It needs no permissions, and its token is not mounted

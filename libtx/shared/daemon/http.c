@@ -112,6 +112,8 @@ int http_guard_load(struct http_guard *g, const struct http_settings *settings, 
                        "http_hosts: \"%s\": write host names separated by commas, without ports or wildcards",
                        g->hosts);
     g->has_public_metrics = settings->public_metrics;
+    g->has_page = settings->has_page;
+    g->has_remote_page = settings->tls_cert != NULL || settings->insecure_page;
     if (settings->token_file != NULL && read_token(g, settings->token_file, e) != TX_OK)
         return err_wrap(e, e->code, "http_token_file");
     if (!g->has_token && !socket_address_is_loopback(&g->address))
@@ -140,6 +142,27 @@ bool http_guard_knows_host(const struct http_guard *g, const char *header)
     union socket_address ignored;
 
     return parse_literal(&ignored, header, n, ":80") || list_has_host(g->hosts, header, n);
+}
+
+/* A socket on [::] sees an IPv4 caller as ::ffff:A.B.C.D. */
+static bool is_local_caller(const union socket_address *a)
+{
+    if (a->any.sa_family == AF_INET6 && IN6_IS_ADDR_V4MAPPED(&a->in6.sin6_addr))
+        return a->in6.sin6_addr.s6_addr[12] == IN_LOOPBACKNET;
+    return socket_address_is_loopback(a);
+}
+
+const char *http_guard_page_refusal(const struct http_guard *g, const char *path,
+                                    const union socket_address *caller)
+{
+    if (!g->has_page || (strcmp(path, "/") != 0 && strncmp(path, "/api/", 5) != 0))
+        return NULL;
+    if (!g->has_token)
+        return "The status page needs a token. Set http_token_file, and restart txcoordd; " TOKEN_REMEDY "\n";
+    if (!g->has_remote_page && !is_local_caller(caller))
+        return "The status page is not sent to other machines in clear text. Forward the port with ssh -L or "
+               "kubectl port-forward, or set http_tls_cert and http_tls_key.\n";
+    return NULL;
 }
 
 bool http_guard_admits(const struct http_guard *g, const char *token)
@@ -289,17 +312,29 @@ static bool needs_token(const char *path)
     return strcmp(path, "/healthz") != 0 && strcmp(path, "/readyz") != 0;
 }
 
+static const char *page_refusal(const struct http_guard *g, struct MHD_Connection *c, const char *path)
+{
+    const struct sockaddr *from = MHD_get_connection_info(c, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
+    union socket_address caller = {.any.sa_family = from->sa_family};
+
+    memcpy(&caller, from, socket_address_size(&caller));
+    return http_guard_page_refusal(g, path, &caller);
+}
+
 /* Refuses a request whose headers are not acceptable. HTTP/1.0 may omit Host, as the probes of load balancers
  * do. That is safe because a browser always sends it. */
 static enum MHD_Result check_headers(const struct http *h, struct MHD_Connection *c, const char *path,
                                      const char *method, const char *version)
 {
     const char *host = http_header(c, "Host"), *length = http_header(c, "Content-Length");
+    const char *refusal = page_refusal(&h->guard, c, path);
     bool is_probe = host[0] == '\0' && strcmp(version, MHD_HTTP_VERSION_1_0) == 0;
 
     if (!is_probe && !http_guard_knows_host(&h->guard, host))
         return http_refuse(c, MHD_HTTP_MISDIRECTED_REQUEST,
                            "Unknown host name. Use the IP address, or add the name to http_hosts.\n");
+    if (refusal != NULL) /* before the demand for the token, which a browser would then send in clear text */
+        return http_refuse(c, MHD_HTTP_FORBIDDEN, refusal);
     if (needs_token(path) && !is_authorized(&h->guard, c, path))
         return http_refuse(c, MHD_HTTP_UNAUTHORIZED,
                            "Send the content of http_token_file as a bearer token, or as the password.\n");

@@ -6,6 +6,9 @@
  *
  * /healthz and /readyz need no token. Without it, a client gets the status of the route's answer, but not its
  * body.
+ *
+ * A coordinator's status page, at "/" and below "/api/", shows queries with their values. So it always needs
+ * the token, and is refused to other machines without TLS.
  */
 #ifndef ASSENT_DAEMON_HTTP_H
 #define ASSENT_DAEMON_HTTP_H
@@ -33,7 +36,8 @@ struct http;
 /* The settings whose names begin with http_. Each text may be NULL. */
 struct http_settings {
     char *listen, *token_file, *hosts, *tls_cert, *tls_key;
-    bool public_metrics;
+    bool public_metrics, insecure_page;
+    bool has_page; /* no setting: the daemon serves the status page */
 };
 
 /* The rows for the HTTP settings in a daemon's table of struct conf_key. */
@@ -42,7 +46,7 @@ struct http_settings {
     {"http_listen", CONF_STRING, &(settings).listen, NULL, "IP:PORT", \
      "address to serve metrics and health checks on, over HTTP [off]", 0, 0, NULL}, \
     {"http_token_file", CONF_STRING, &(settings).token_file, NULL, "FILE", \
-     "file with the token for HTTP requests other than probes; required unless http_listen is loopback", 0, 0, NULL}, \
+     "file with the token for HTTP requests other than probes; only metrics on loopback work without it", 0, 0, NULL}, \
     {"http_public_metrics", CONF_BOOL, &(settings).public_metrics, "false", "BOOL", \
      "serve /metrics without the token", 0, 0, NULL}, \
     {"http_hosts", CONF_STRING, &(settings).hosts, NULL, "NAME[,NAME]", \
@@ -95,7 +99,8 @@ enum { HTTP_TOKEN_MIN = 16, HTTP_TOKEN_LIMIT = 1024 };
 struct http_guard {
     union socket_address address;
     const char *hosts;
-    bool has_token, has_public_metrics;
+    bool has_token, has_public_metrics, has_page;
+    bool has_remote_page; /* other machines may read the status page */
     uint8_t token_hash[32];
 };
 
@@ -105,6 +110,10 @@ int http_guard_load(struct http_guard *g, const struct http_settings *settings, 
  * rebinding), but it cannot make a browser send an IP address or `localhost` for that name. The port is
  * ignored, because tunnels change it. */
 bool http_guard_knows_host(const struct http_guard *g, const char *header);
+/* Returns why the caller must not get this path of the status page, whatever token it has, as a line of text.
+ * Otherwise returns NULL. */
+const char *http_guard_page_refusal(const struct http_guard *g, const char *path,
+                                    const union socket_address *caller);
 /* Checks a request's token in constant time. `token` is NULL if the request has none. */
 bool http_guard_admits(const struct http_guard *g, const char *token);
 

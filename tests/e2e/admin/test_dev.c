@@ -94,6 +94,19 @@ TEST(test_an_ordinary_user_commits_on_scratch_servers_and_nothing_remains)
         0, WORLD_ARGS("bank_a: 990\nbank_b: 1010", "200 OK", "assent.Client()"));
 }
 
+/* Compose publishes the port, so the browser does not come from the container's loopback address. */
+TEST(test_the_link_names_loopback_if_the_page_listens_everywhere)
+{
+    char script[WORLD_LINE_SIZE];
+
+    snprintf(script, sizeof script,
+             "for any in '*' 0.0.0.0; do start $R --http-listen \"$any:%u\"; grep 'http://dev:.*@localhost:' "
+             "dev.log;"
+             "  grep '^http_insecure_page.*true' \"$TMPDIR\"/*/txcoordd.conf; stop; done",
+             world_port(kit.world));
+    assert_script(script, 0, WORLD_ARGS("Status page"));
+}
+
 TEST(test_a_killed_run_takes_its_servers_along_and_the_next_cleans_up)
 {
     assert_script("start; pids=$(children); kill -9 $dev; wait $dev || :; await_end $pids;"

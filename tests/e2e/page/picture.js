@@ -13,7 +13,7 @@ async function takePicture(browser, path) {
 
   const page = await browser.newPage({ viewport: { width: WIDTH, height: 800 }, colorScheme: 'light' });
   page.setDefaultTimeout(60000);
-  await page.goto(`http://127.0.0.1:${port}/`);
+  await page.goto(`http://any:${TOKEN}@127.0.0.1:${port}/`);
   await page.locator('summary', { hasText: /refund 208.*holds/ }).waitFor();
   await page.locator('summary', { hasText: /checkout 4711.*blocks 1 session/ }).click();
   await page.locator('details tr', { hasText: 'UPDATE accounts' }).waitFor();

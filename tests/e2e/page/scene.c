@@ -1,6 +1,5 @@
 /* scene: three coordinators, PostgreSQL, MariaDB and their agents, for test_page.js. It reads one command a
- * line and answers each with one line. At the end of its input it takes everything down. Node 3 requires a
- * token. */
+ * line and answers each with one line. At the end of its input it takes everything down. */
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -39,9 +38,9 @@ static void open_nodes(const char *token)
         ports[id] = world_port(kit.world);
         snprintf(address, sizeof address, "127.0.0.1:%u", ports[id]);
         /* A starting browser must not cause an election on a busy machine. */
-        kit.node[id] = world_node_new(kit.world, id, true,
-                                      WORLD_ARGS("--election", "4s", "--http_listen", address,
-                                                 id == NODES ? "--http_token_file" : NULL, path));
+        kit.node[id] =
+            world_node_new(kit.world, id, true,
+                           WORLD_ARGS("--election", "4s", "--http_listen", address, "--http_token_file", path));
     }
     kit.n_nodes = NODES;
     world_node_begin(kit.world, kit.node[1], 1);

@@ -18,14 +18,16 @@ async function until(holds) {
 }
 
 const url = (node, path = '') => `http://127.0.0.1:${ports[node - 1]}/${path}`;
+const ask = (node, path) => fetch(url(node, `api/${path}`), { headers: { Authorization: `Bearer ${TOKEN}` } });
 const row = (id) => page.locator(`[id="${id}"]`);
 const see = (selector, text) => page.locator(selector, { hasText: text }).first().waitFor();
 const nextRefresh = () => page.waitForResponse('**/api/status');
 const focusedRow = () => page.evaluate(() => document.activeElement.closest('details')?.id);
 
 async function openBrowser() {
+  const httpCredentials = { username: 'any', password: TOKEN, send: 'always' };
   browser = await launchBrowser();
-  page = await browser.newPage({ permissions: ['clipboard-read'], httpCredentials: { username: 'any', password: TOKEN } });
+  page = await browser.newPage({ permissions: ['clipboard-read'], httpCredentials });
   page.setDefaultTimeout(PATIENCE_MS);
   page.on('pageerror', (error) => complaints.push(error.stack));
   page.on('console', (message) => message.text().startsWith('Failed to load resource') || complaints.push(message.text()));
@@ -80,8 +82,7 @@ const steps = {
             await order('transfer 3');
         await until(async () => {
             await order('transfer 2');
-            return (await (await fetch(url(1, 'api/history'))).json()).steps.some(([, ,
-                                                                                    commits ]) => commits > 0);
+            return (await (await ask(1, 'history')).json()).steps.some(([, , commits]) => commits > 0);
         });
         await page.goto(url(1));
         await see('#summary', 'no commit is stuck');
@@ -317,10 +318,17 @@ const steps = {
     async 'the routes offer no other verb, and require the token'() {
         for (const path
                  of ['backup', 'keys', `forget/${checkout}`, 'show/', `show/${checkout}","verb":"forget`]) {
-            assert.equal((await fetch(url(1, `api/${path}`))).status, 404, path);
+            assert.equal((await ask(1, path)).status, 404, path);
         }
         assert.equal((await fetch(url(3, 'api/status'))).status, 401);
-        assert.equal((await (await fetch(url(2, 'api/transactions'))).json()).ok, false);
+        assert.equal((await (await ask(2, 'transactions')).json()).ok, false);
+    },
+
+    async 'a link with the token, as txadmin dev prints it, needs no prompt'() {
+        const visitor = await browser.newPage();
+        await visitor.goto(`http://dev:${TOKEN}@127.0.0.1:${ports[0]}/`);
+        await visitor.locator('#resources tr', {hasText : 'bank_a'}).waitFor({timeout : PATIENCE_MS});
+        await visitor.close();
     },
 
     async 'a long list says what it leaves out'() {
@@ -331,18 +339,23 @@ const steps = {
 
     async 'without an agent the harm is unknown, and only a few questions wait for it'() {
         await order('kill agent_a');
-        const {transactions} = await (await fetch(url(1, 'api/transactions'))).json();
+        const {transactions} = await (await ask(1, 'transactions')).json();
         const responses =
-            await Promise.all(transactions.slice(-10).map(({id}) => fetch(url(1, `api/show/${id}`))));
+            await Promise.all(transactions.slice(-10).map(({id}) => ask(1, `show/${id}`)));
         assert.deepEqual(new Set(responses.map((r) => r.status)), new Set([ 200, 429 ]));
         await see('#resources tr', /bank_a.*no agent.*at least \d+, oldest/);
         await see('details[open] summary', 'locks in bank_a not known');
         await pictures('outage');
     },
 
-    async 'a follower behind a token names the leader, dies, and comes back'() {
+    async 'a follower names the leader, dies, and comes back'() {
         await page.goto(url(3));
         await see('#transactions', 'Open the page of node 1');
+        await page.route('**/api/status', spoil(({nodes}) => {
+            nodes.find((n) => n.role === 'leader').address = 'tcp://tx1.example:7402';
+        }));
+        await see('#transactions', 'Open the page of node 1, through a tunnel to tx1.example.');
+        await page.unrouteAll({behavior : 'wait'});
         await order('kill node_3');
         await see('#summary', /does not answer.*What you see is from/);
         await pictures('lost');

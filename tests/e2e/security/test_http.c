@@ -58,6 +58,8 @@ TEST(test_answers_and_refusals)
         {"GET /leaderz" LOCAL, " 401 "},
         {"GET /healthz" LOCAL BEARER "\r\nGET /metrics" LOCAL, "ok\nHTTP/1.1 401 "},
         {"GET /" LOCAL, "WWW-Authenticate: Basic"},
+        {"GET /api/status" LOCAL, " 401 "},
+        {"GET /api/status" LOCAL BEARER, " 200 OK"},
         {"GET /healthz HTTP/1.1\r\nHost: tx1.example:80\r\n" BEARER, " 200 OK"},
         {"GET /healthz HTTP/1.1\r\nHost: other.example\r\n" BEARER, " 421 "},
         {"GET /healthz HTTP/1.0\r\nHost: other.example\r\n" BEARER, " 421 "},
@@ -203,6 +205,9 @@ TEST(test_a_waiting_node_without_a_token)
     assert_answer(&m, "GET /readyz" LOCAL, "not a member");
     assert_answer(&m, "GET /metrics" LOCAL, "\nassent_ready 0\n");
     assert_answer(&m, "GET /metrics HTTP/1.1\r\nHost: other.example\r\n", " 421 ");
+    assert_answer(&m, "GET /" LOCAL, "Set http_token_file");
+    assert_answer(&m, "GET /api/status" LOCAL, " 403 ");
+    assert_answer(&m, "GET /%61pi/status" LOCAL BEARER, " 403 ");
 }
 
 TEST(test_only_the_token_reveals_why_a_node_is_not_ready)

@@ -1,4 +1,4 @@
-/* test_https: the daemons' endpoint with TLS, against OpenSSL's client. */
+/* test_https: the daemons' endpoint with TLS, against OpenSSL's client, and what it refuses without TLS. */
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -6,18 +6,19 @@
 #include "libtx/shared/daemon/http.h"
 #include "tests/lib/kits/kit.h"
 #include "tests/lib/world/monitored.h"
+#include "tests/lib/world/world_net.h"
 
 /* `issue NAME ISSUER EXTENSION` makes a key and a certificate. `mount NAME` switches a link, as Kubernetes
  * does. `get PATH TOKEN OPTION…` trusts only the root, so the server must send its chain. */
 static const char functions[] =
-    "cd \"$0\"; umask 077; port=$1\n"
+    "cd \"$0\"; umask 077; host=127.0.0.1 port=$1\n"
     "issue() { mkdir $1; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=$1"
     "  ${2:+-CA $2/crt -CAkey $2/key} ${3:+-addext $3} -keyout $1/key -out $1/crt; }\n"
     "server() { issue $1 middle subjectAltName=IP:127.0.0.1 && cat middle/crt >>$1/crt; }\n"
     "mount() { ln -s $1 next && mv -T next live; }\n"
     "get() { printf 'GET %s HTTP/1.0\\r\\nAuthorization: Bearer %s\\r\\n\\r\\n' $1 $2 | { shift 2;"
-    "  openssl s_client -ign_eof -connect 127.0.0.1:$port -CAfile root/crt -verify_return_error"
-    "  -verify_ip 127.0.0.1 -nameopt RFC2253 \"$@\" 2>&1; }; }\n"
+    "  openssl s_client -ign_eof -connect $host:$port -CAfile root/crt -verify_return_error"
+    "  -verify_ip $host -nameopt RFC2253 \"$@\" 2>&1; }; }\n"
     "eval \"$2\"";
 
 static struct world *world;
@@ -177,4 +178,68 @@ TEST(test_unfinished_handshakes_are_limited_and_ended)
     assert_prints(&node, "get /healthz wrong", " 200 OK");
     assert_int_equal(world_process_stop(node.process), 0);
     close(fds[0]);
+}
+
+FIXTURE(open_network)
+{
+    world = world_new(&(struct world_options){.name = "https_remote", .network = true, .fail = kit_fail});
+    world_daemons_at(world, world_host_new(world));
+    monitored_init(&node, world);
+    snprintf(node.listen, sizeof node.listen, "*:%u", node.port);
+}
+
+SUITE(.open = open_network);
+
+/* Sends a request without TLS, from the node's own host or from another one. */
+static void assert_plain_answer(bool is_local, const char *path, const char *token, const char *part)
+{
+    static const char script[] = "exec 3<>/dev/tcp/$0/${1#*:}; printf 'GET %s HTTP/1.0\\r\\nAuthorization: "
+                                 "Bearer %s\\r\\n\\r\\n' $2 $3 >&3;"
+                                 "cat <&3";
+    struct world_output o = world_run_at(
+        world, is_local ? world_process_host(node.process) : NULL,
+        WORLD_ARGS("/bin/bash", "-c", script, is_local ? "127.0.0.1" : "10.77.0.1", node.listen, path, token));
+
+    if (strstr(o.text, part) == NULL)
+        fail_msg("%s got no \"%s\", but: %.300s%s", path, part, o.text, o.error);
+    world_output_release(&o);
+}
+
+static void start_node(const char *name, const char *const *flags)
+{
+    node.process = world_coordinator_new(world, name, flags);
+    world_process_start_ready(node.process, NULL);
+}
+
+TEST(test_another_machine_gets_metrics_but_no_page_without_tls)
+{
+    start_node("plain", WORLD_ARGS(MONITORED_FLAGS(&node)));
+    assert_plain_answer(false, "/api/status", MONITORED_TOKEN, " 403 ");
+    assert_plain_answer(false, "/", "wrong",
+                        "set http_tls_cert"); /* and a browser does not ask for the token */
+    assert_plain_answer(false, "/metrics", MONITORED_TOKEN, "\nassent_ready ");
+    assert_plain_answer(false, "/leaderz", MONITORED_TOKEN, " 200 OK");
+    assert_plain_answer(false, "/healthz", "wrong", " 200 OK");
+    assert_plain_answer(true, "/api/status", MONITORED_TOKEN, " 200 OK");
+    assert_int_equal(world_process_stop(node.process), 0);
+}
+
+TEST(test_another_machine_gets_the_page_with_tls)
+{
+    char cert[2 * WORLD_PATH_SIZE], key[2 * WORLD_PATH_SIZE];
+
+    assert_prints(&node, "issue root && issue own root subjectAltName=IP:10.77.0.1 && echo ok", "ok");
+    start_node("secure", WORLD_ARGS(MONITORED_FLAGS(&node), flag("http_tls_cert", "own/crt", cert),
+                                    flag("http_tls_key", "own/key", key)));
+    assert_prints(&node, "host=10.77.0.1; get /api/status " MONITORED_TOKEN, " 200 OK");
+    assert_prints(&node, "host=10.77.0.1; get /api/status wrong", " 401 ");
+    assert_int_equal(world_process_stop(node.process), 0);
+}
+
+TEST(test_an_insecure_page_still_needs_the_token)
+{
+    start_node("insecure", WORLD_ARGS(MONITORED_FLAGS(&node), "--http_insecure_page=true"));
+    assert_plain_answer(false, "/api/status", MONITORED_TOKEN, " 200 OK");
+    assert_plain_answer(false, "/api/status", "wrong", " 401 ");
+    assert_int_equal(world_process_stop(node.process), 0);
 }

@@ -95,3 +95,25 @@ TEST(test_unusable_token_files)
     }
     assert_int_equal(load_token_file(TOKEN, 0644), TX_EREFUSED);
 }
+
+TEST(test_which_callers_get_the_page_without_tls)
+{
+    static const struct {
+        const char *caller;
+        bool is_served;
+    } cases[] = {
+        {"tcp://127.0.0.6:1", true},          {"tcp://[::1]:1", true},
+        {"tcp://[::ffff:127.0.0.1]:1", true}, {"tcp://192.0.2.127:1", false},
+        {"tcp://[fd00::7f00:1]:1", false},    {"tcp://[::ffff:192.0.2.1]:1", false},
+    };
+    const struct http_guard coordinator = {.has_token = true, .has_page = true}, agent = {.has_token = true};
+    struct endpoint p;
+
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        assert_true(endpoint_parse(&p, cases[i].caller));
+        assert_int_equal(http_guard_page_refusal(&coordinator, "/api/locks", p.found) == NULL,
+                         cases[i].is_served);
+        assert_null(http_guard_page_refusal(&coordinator, "/metrics", p.found));
+        assert_null(http_guard_page_refusal(&agent, "/", p.found));
+    }
+}
