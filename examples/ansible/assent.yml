@@ -16,7 +16,8 @@
     - name: Stop during a restore
       ansible.builtin.assert:
         that: (assent_folders | expanduser ~ '/restore/unfinished') is not exists
-        fail_msg: A restore is unfinished, so nothing was changed. Repeat your command with restore.yml until it succeeds.
+        fail_msg: >-
+          A restore is unfinished, so nothing was changed. Repeat your command with restore.yml until it succeeds.
         quiet: true
       run_once: true
     - name: Reach the machine
@@ -29,7 +30,7 @@
       ansible.builtin.import_tasks: tasks/check_group.yml
     - name: Fetch a backup before any change
       ansible.builtin.include_tasks: tasks/try_backup.yml
-      when: assent_is_inviter and assent_has_leader and not ansible_check_mode
+      when: _assent_is_inviter and _assent_has_leader and not ansible_check_mode
     - name: Bring the packages
       ansible.builtin.import_tasks: tasks/bring_packages.yml
     - name: Compare the files
@@ -38,17 +39,17 @@
       ansible.builtin.import_tasks: tasks/check_changes.yml
     - name: Show what differs
       ansible.builtin.debug:
-        msg: "{{ assent_shown_plan }}"
+        msg: "{{ _assent_shown_plan }}"
       vars:
-        assent_shown_plan: >-
-          {{ assent_plan + (['SQL scripts'] if assent_is_inviter and assent_scripts_are_due
-                                               and assent_run_scripts | default(false) else []) }}
+        _assent_shown_plan: >-
+          {{ _assent_plan + (['SQL scripts'] if _assent_is_inviter and _assent_scripts_are_due
+                                                and _assent_runs_scripts else []) }}
       changed_when: ansible_check_mode
-      when: assent_shown_plan | length > 0
+      when: _assent_shown_plan | length > 0
     # A blank machine gets the new release, so it can join only after this.
     - name: Upgrade all machines together
       ansible.builtin.include_tasks: tasks/upgrade.yml
-      when: ansible_play_hosts | map('extract', hostvars, 'assent_needs_upgrade') is any
+      when: ansible_play_hosts | map('extract', hostvars, '_assent_needs_upgrade') is any
 
 # This comes before other changes, because a whole group can then restart one machine at a time.
 - name: Replace blank machines
@@ -62,8 +63,8 @@
     - name: Replace the machine
       ansible.builtin.include_tasks: tasks/step.yml
       vars:
-        assent_step: replace.yml
-      when: assent_may_change and assent_needs_replacing
+        _assent_step: replace.yml
+      when: _assent_may_change and _assent_needs_replacing
 
 - name: Change one machine at a time
   hosts: assent_inviters:assent # the inviter goes first
@@ -76,8 +77,8 @@
     - name: Change the machine
       ansible.builtin.include_tasks: tasks/step.yml
       vars:
-        assent_step: change.yml
-      when: assent_may_change
+        _assent_step: change.yml
+      when: _assent_may_change
 
 # A machine that joins inherits the group's mode, so this comes after all have joined.
 - name: Change the mode of TLS on one machine at a time
@@ -91,8 +92,8 @@
     - name: Change the mode
       ansible.builtin.include_tasks: tasks/step.yml
       vars:
-        assent_step: tls.yml
-      when: assent_may_change and assent_needs_tls
+        _assent_step: tls.yml
+      when: _assent_may_change and _assent_needs_tls
 
 - name: Save the folders and a backup, and examine the group
   hosts: assent
@@ -104,24 +105,24 @@
     - name: Remove the absent databases from the group
       ansible.builtin.include_tasks: tasks/step.yml
       vars:
-        assent_step: unregister.yml
-      when: assent_may_change and assent_is_inviter and assent_to_unregister | length > 0
+        _assent_step: unregister.yml
+      when: _assent_may_change and _assent_is_inviter and _assent_to_unregister | length > 0
     - name: Run the SQL scripts of a new release
       ansible.builtin.include_tasks: tasks/step.yml
       vars:
-        assent_step: scripts.yml
-      when: assent_may_change and assent_is_inviter and assent_scripts_are_due
+        _assent_step: scripts.yml
+      when: _assent_may_change and _assent_is_inviter and _assent_scripts_are_due
     - name: Save the machine's folder
       ansible.builtin.include_tasks: tasks/step.yml
       vars:
-        assent_step: save.yml
+        _assent_step: save.yml
       when: not ansible_check_mode
     # A saved machine is a live voter, whereas the inviter may have failed.
     - name: Fetch a backup with the changes
       ansible.builtin.include_tasks: tasks/try_backup.yml
-      when: inventory_hostname in assent_saved_now[:1]
+      when: inventory_hostname in _assent_saved_now[:1]
     - name: Examine the daily backup
       ansible.builtin.import_tasks: tasks/check_timer.yml
     - name: Examine the group
       ansible.builtin.include_tasks: tasks/doctor.yml
-      when: assent_is_inviter
+      when: _assent_is_inviter

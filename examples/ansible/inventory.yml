@@ -49,15 +49,14 @@ assent:
     # and adds none to an unchanged database. If it is unset, each machine keeps its choice, and a new group gets true.
     # assent_witness: false
 
-    # Whether an upgrade runs the new release's SQL scripts. They grant the agent all of its usual rights again, so set
-    # this to false if you have revoked any. If it is false or unset, the playbook reminds you to run them yourself.
-    assent_run_scripts: true
+    # An upgrade runs the new release's SQL scripts. Set this if somebody else must run them.
+    # assent_run_scripts: false
 
     # TLS is always on. With prefer, daemons that have your own authority also accept certificates made from keys. If
     # this is unset, each machine keeps its mode, and a new group gets require.
     # assent_tls: require
 
     # With a token, both daemons serve their metrics, on the ports 7480 and 7580. Make it with: openssl rand -hex 32
-    # They listen on all addresses, unless you have set http_listen on the machine. The token crosses the network in
-    # clear text until you set http_tls_cert and http_tls_key there. Removing this line turns nothing off.
+    # They listen on all addresses, unless you have set http_listen on the machine. Other machines get the status
+    # page only if you set http_tls_cert and http_tls_key there. Removing this line turns nothing off.
     # assent_metrics_token: "{{ vault_metrics_token }}"

@@ -22,10 +22,10 @@
       ansible.builtin.import_tasks: tasks/restore/check_leader.yml
     - name: Plan a new restore
       ansible.builtin.include_tasks: tasks/restore/plan.yml
-      when: not assent_resumes and not assent_is_finished
+      when: not _assent_resumes and not _assent_is_finished
     - name: Check that the unfinished restore can go on
       ansible.builtin.include_tasks: tasks/restore/check_resume.yml
-      when: assent_resumes
+      when: _assent_resumes
 
 - name: Restore one node, and resolve what is proven
   hosts: assent
@@ -37,28 +37,29 @@
     - name: Install the packages on a blank machine, or start its node
       ansible.builtin.include_tasks: tasks/step.yml
       vars:
-        assent_step: restore/prepare.yml
-      when: assent_may_restore
+        _assent_step: restore/prepare.yml
+      when: _assent_may_restore
     - name: Choose the newest ledger
       ansible.builtin.include_tasks: tasks/step.yml
       vars:
-        assent_step: restore/choose_ledger.yml
-      when: assent_may_restore and assent_is_first and not assent_resumes
+        _assent_step: restore/choose_ledger.yml
+      when: _assent_may_restore and _assent_is_first and not _assent_resumes
     - name: Stop the old node, and set its data aside
       ansible.builtin.include_tasks: tasks/step.yml
       vars:
-        assent_step: restore/set_aside.yml
-      when: assent_may_restore and 'ledger' in assent_steps and 'log' not in assent_steps and not assent_has_new_data
+        _assent_step: restore/set_aside.yml
+      when: >-
+        _assent_may_restore and 'ledger' in _assent_steps and 'log' not in _assent_steps and not _assent_has_new_data
     - name: Restore the first node
       ansible.builtin.include_tasks: tasks/step.yml
       vars:
-        assent_step: restore/first_node.yml
-      when: assent_may_restore and assent_is_first and 'log' not in assent_steps
+        _assent_step: restore/first_node.yml
+      when: _assent_may_restore and _assent_is_first and 'log' not in _assent_steps
     - name: Resolve the transactions whose decision is proven
       ansible.builtin.include_tasks: tasks/step.yml
       vars:
-        assent_step: restore/resolve.yml
-      when: assent_may_restore and assent_is_inviter
+        _assent_step: restore/resolve.yml
+      when: _assent_may_restore and _assent_is_inviter
 
 # Setup restarts the agent, which then forgets the lost group's orders.
 - name: Add one machine at a time
@@ -72,11 +73,11 @@
     - name: Join the restored group
       ansible.builtin.include_tasks: tasks/step.yml
       vars:
-        assent_step: restore/add_node.yml
+        _assent_step: restore/add_node.yml
       when:
-        - assent_may_restore and hostvars[assent_inviter].assent_must_stop is defined
-        - not assent_has_data or 'joined-' ~ inventory_hostname not in assent_steps
-        - not (assent_has_old_agent and hostvars[assent_inviter].assent_must_stop)
+        - _assent_may_restore and hostvars[_assent_inviter]._assent_must_stop is defined
+        - not _assent_has_data or 'joined-' ~ inventory_hostname not in _assent_steps
+        - not (_assent_has_old_agent and hostvars[_assent_inviter]._assent_must_stop)
 
 - name: Save a backup and the folders, and report
   hosts: assent
@@ -88,13 +89,13 @@
     - name: Fetch a backup of the restored group
       ansible.builtin.include_tasks: tasks/step.yml
       vars:
-        assent_step: fetch_backup.yml
-      when: assent_may_restore and assent_is_inviter
+        _assent_step: fetch_backup.yml
+      when: _assent_may_restore and _assent_is_inviter
     - name: Save the machine's folder
       ansible.builtin.include_tasks: tasks/step.yml
       vars:
-        assent_step: save.yml
-      when: assent_may_restore and assent_is_complete
+        _assent_step: save.yml
+      when: _assent_may_restore and _assent_is_complete
     - name: Report the result
       ansible.builtin.include_tasks: tasks/restore/report.yml
-      when: not ansible_check_mode and not assent_is_finished and inventory_hostname == assent_reporter
+      when: not ansible_check_mode and not _assent_is_finished and inventory_hostname == _assent_reporter

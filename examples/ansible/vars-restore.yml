@@ -9,20 +9,23 @@
 #   log           the first node is restored; the file has a hash of the new log's id
 #   confirmed     confirm-restore has run
 #   joined-HOST   HOST is a voter
-assent_restores: "{{ assent_folders | expanduser }}/restore"
-assent_restore_dir: "{{ assent_restores }}/{{ assent_restore_plan.name | default('none') }}"
-assent_steps: >-
-  {{ query('fileglob', assent_restore_dir ~ '/steps/*') | map('basename') | list if assent_restore_dir is directory else [] }}
-assent_restored_log: "{{ lookup('file', assent_restore_dir ~ '/steps/log') if 'log' in assent_steps else '' }}"
+_assent_restores: "{{ assent_folders | expanduser }}/restore"
+_assent_restore_dir: "{{ _assent_restores }}/{{ _assent_restore_plan.name | default('none') }}"
+_assent_steps: >-
+  {{ query('fileglob', _assent_restore_dir ~ '/steps/*') | map('basename') | list if _assent_restore_dir is directory
+     else [] }}
+_assent_restored_log: "{{ lookup('file', _assent_restore_dir ~ '/steps/log') if 'log' in _assent_steps else '' }}"
 
-assent_aside: "{{ assent_found_data_dir }}.before-restore-{{ assent_restore_plan.name }}"
-assent_is_first: "{{ inventory_hostname == assent_restore_plan.first | default('') }}"
-assent_has_new_data: "{{ assent_has_data and not assent_has_partial_restore and 'joining-' ~ inventory_hostname in assent_steps }}"
-assent_dropped_out: "{{ assent_machines | reject('in', ansible_play_hosts + assent_missing) | list }}"
-assent_may_restore: "{{ assent_may_change and not assent_is_finished and assent_dropped_out == [] }}"
-assent_not_joined: >-
-  {{ assent_machines | reject('in', assent_steps | select('match', 'joined-') | map('regex_replace', '^joined-', '') | list)
+_assent_aside: "{{ _assent_found_data_dir }}.before-restore-{{ _assent_restore_plan.name }}"
+_assent_is_first: "{{ inventory_hostname == _assent_restore_plan.first | default('') }}"
+_assent_has_new_data: >-
+  {{ _assent_has_data and not _assent_has_partial_restore and 'joining-' ~ inventory_hostname in _assent_steps }}
+_assent_dropped_out: "{{ _assent_machines | reject('in', ansible_play_hosts + _assent_missing) | list }}"
+_assent_may_restore: "{{ _assent_may_change and not _assent_is_finished and _assent_dropped_out == [] }}"
+_assent_not_joined: >-
+  {{ _assent_machines | reject('in', _assent_steps | select('match', 'joined-') | map('regex_replace', '^joined-', '')
+     | list)
      | list }}
-assent_is_complete: >-
-  {{ assent_not_joined + assent_missing == [] and not hostvars[assent_inviter].assent_must_stop | default(true) }}
-assent_reporter: "{{ assent_inviter if assent_inviter in ansible_play_hosts else ansible_play_hosts[0] }}"
+_assent_is_complete: >-
+  {{ _assent_not_joined + _assent_missing == [] and not hostvars[_assent_inviter]._assent_must_stop | default(true) }}
+_assent_reporter: "{{ _assent_inviter if _assent_inviter in ansible_play_hosts else ansible_play_hosts[0] }}"

@@ -2,43 +2,45 @@
 
 - name: Install the packages
   ansible.builtin.include_tasks: install.yml
-  when: assent_needs_packages
+  when: _assent_needs_packages
 
 - name: Copy the files that the settings name
   ansible.builtin.include_tasks: files.yml
-  when: assent_needs_files
+  when: _assent_needs_files
 
 - name: Write the agent's passwords
   ansible.builtin.copy:
-    content: "{{ assent_databases[item].password | string }}"
-    dest: /etc/assent/db-{{ item }}.password
+    content: "{{ assent_databases[_assent_item].password | string }}"
+    dest: /etc/assent/db-{{ _assent_item }}.password
     owner: assent-agent
     mode: "0600"
-  loop: "{{ assent_changed_databases }}"
-  when: "'password' in assent_databases[item]"
+  loop: "{{ _assent_changed_databases }}"
+  loop_control:
+    loop_var: _assent_item
+  when: "'password' in _assent_databases[_assent_item]"
   no_log: true
 
 - name: Prepare the databases, and write the others' folders
   ansible.builtin.include_tasks: invite.yml
-  when: assent_is_inviter
+  when: _assent_is_inviter
 
 - name: Follow the inviter
   ansible.builtin.include_tasks: follow.yml
-  when: not assent_is_inviter and assent_needs_setup
+  when: not _assent_is_inviter and _assent_needs_setup
 
 - name: Record whether setup creates the witness table
   ansible.builtin.include_tasks: setup.yml
   vars:
-    assent_arguments: "{{ assent_witness_option }}"
-  when: assent_needs_witness
+    _assent_arguments: "{{ _assent_witness_option }}"
+  when: _assent_needs_witness
 
 - name: Take the absent databases from the agent
   ansible.builtin.include_tasks: remove.yml
-  when: assent_to_remove | length > 0
+  when: _assent_to_remove | length > 0
 
 - name: Set up the metrics
   ansible.builtin.include_tasks: metrics.yml
-  when: "'metrics' in assent_differences"
+  when: "'metrics' in _assent_differences"
 
 - name: Give the application its key
   ansible.builtin.file:
@@ -48,8 +50,8 @@
 
 - name: Check the agent, and record the changes
   ansible.builtin.include_tasks: confirm.yml
-  when: assent_plan | reject('==', 'tls') | list | length > 0 or assent_setup is defined
+  when: _assent_plan | reject('==', 'tls') | list | length > 0 or _assent_setup is defined
 
 - name: Test the files
   ansible.builtin.include_tasks: check_files.yml
-  when: assent_needs_files
+  when: _assent_needs_files

@@ -4,15 +4,16 @@
 - name: Test a new login
   ansible.builtin.include_tasks: check_login.yml
   vars:
-    name_here: "{{ assent_checked.stdout | regex_findall('(?m)^name = (.*)$') | first }}"
-    served_here: >-
-      {{ (assent_now.stdout | from_json).resources | subelements('served_by') | selectattr('1.agent', '==', name_here)
+    _assent_name_here: "{{ _assent_checked.stdout | regex_findall('(?m)^name = (.*)$') | first }}"
+    _assent_served_here: >-
+      {{ (_assent_now.stdout | from_json).resources | subelements('served_by')
+         | selectattr('1.agent', '==', _assent_name_here)
          | selectattr('1.state', 'in', ['serving', 'spare']) | map(attribute='0.resource') | unique | list }}
-  loop: "{{ served_here | reject('in', assent_absent) | list }}"
+  loop: "{{ _assent_served_here | reject('in', _assent_absent) | list }}"
   loop_control:
-    loop_var: assent_name
+    loop_var: _assent_name
 
 - name: Note that the files work
   ansible.builtin.file:
-    path: "{{ assent_files_mark }}"
+    path: "{{ _assent_files_mark }}"
     state: absent

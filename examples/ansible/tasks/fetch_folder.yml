@@ -5,13 +5,13 @@
 
 - name: Fetch the folder
   ansible.builtin.slurp:
-    src: "{{ assent_own_folder }}/join.json"
-  register: assent_own
+    src: "{{ _assent_own_folder }}/join.json"
+  register: _assent_own
   no_log: true
 
 - name: Make a place for it on your side
   ansible.builtin.file:
-    path: "{{ assent_saved_folder }}"
+    path: "{{ _assent_saved_folder }}"
     state: directory
     mode: "0700"
   delegate_to: localhost
@@ -21,12 +21,12 @@
 - name: Store it on your side
   ansible.builtin.import_tasks: store.yml
   vars:
-    newline: "\n"
-    assent_storing_into: "{{ assent_saved_folder }}"
-    assent_storing_files:
-      join.json: "{{ assent_own.content }}"
-      record: "{{ assent_recorded | join(newline) | b64encode }}"
+    _assent_newline: "\n"
+    _assent_storing_into: "{{ _assent_saved_folder }}"
+    _assent_storing_files:
+      join.json: "{{ _assent_own.content }}"
+      record: "{{ _assent_recorded | join(_assent_newline) | b64encode }}"
 
 - name: Note that the folder is saved
   ansible.builtin.set_fact:
-    assent_is_saved: true
+    _assent_is_saved: true

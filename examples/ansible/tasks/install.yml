@@ -11,7 +11,7 @@
 
 - name: Install the packages
   ansible.builtin.command:
-    argv: "{{ assent_apt_command }}"
+    argv: "{{ _assent_apt_command }}"
   environment:
     DEBIAN_FRONTEND: noninteractive
     NEEDRESTART_SUSPEND: "1"

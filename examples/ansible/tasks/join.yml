@@ -1,19 +1,19 @@
-# Runs "setup --join" with the folder in assent_folder_text. save.yml deletes this copy.
+# Runs "setup --join" with the folder in _assent_folder_text. save.yml deletes this copy.
 
 - name: Make a place for the folder
   ansible.builtin.file:
-    path: "{{ assent_own_folder }}"
+    path: "{{ _assent_own_folder }}"
     state: directory
     mode: "0700"
 
 - name: Copy the folder
   ansible.builtin.copy:
-    content: "{{ assent_folder_text | string }}"
-    dest: "{{ assent_own_folder }}/join.json"
+    content: "{{ _assent_folder_text | string }}"
+    dest: "{{ _assent_own_folder }}/join.json"
     mode: "0600"
   no_log: true
 
 - name: Join the group
   ansible.builtin.import_tasks: setup.yml
   vars:
-    assent_arguments: "{{ ['--join', assent_own_folder] + assent_join_options | default([]) }}"
+    _assent_arguments: "{{ ['--join', _assent_own_folder] + _assent_join_options | default([]) }}"

@@ -6,45 +6,42 @@
 - name: Write the token
   ansible.builtin.copy:
     content: "{{ assent_metrics_token | string }}"
-    dest: "{{ item.token_file }}"
-    owner: "{{ item.user }}"
+    dest: "{{ _assent_item.token_file }}"
+    owner: "{{ _assent_item.user }}"
     mode: "0600"
-  loop: "{{ assent_daemons }}"
+  loop: "{{ _assent_daemons }}"
+  loop_control:
+    loop_var: _assent_item
   no_log: true
 
 # An address and host names that are set already stay.
 - name: Write the endpoint's settings
   ansible.builtin.lineinfile:
-    path: /etc/assent/{{ daemon.name }}.conf
-    regexp: '^[^#\w]*{{ setting }}[ \t]*='
-    line: "{{ setting }} = {{ settings[setting] }}"
+    path: /etc/assent/{{ _assent_daemon.name }}.conf
+    regexp: '^[^#\w]*{{ _assent_setting }}[ \t]*='
+    line: "{{ _assent_setting }} = {{ _assent_settings[_assent_setting] }}"
   vars:
-    daemon: "{{ item[0] }}"
-    setting: "{{ item[1] }}"
-    settings:
-      http_token_file: "{{ daemon.token_file }}"
+    _assent_daemon: "{{ _assent_item[0] }}"
+    _assent_setting: "{{ _assent_item[1] }}"
+    _assent_settings:
+      http_token_file: "{{ _assent_daemon.token_file }}"
       http_hosts: "{{ inventory_hostname }}"
-      http_listen: "*:{{ daemon.http_port }}"
-  loop: "{{ assent_daemons | product(['http_token_file', 'http_hosts', 'http_listen']) | list }}"
+      http_listen: "*:{{ _assent_daemon.http_port }}"
+  loop: "{{ _assent_daemons | product(['http_token_file', 'http_hosts', 'http_listen']) | list }}"
   loop_control:
-    label: "{{ daemon.name }} {{ setting }}"
-  when: setting == 'http_token_file' or assent_settings_by_daemon[daemon.name][setting] | default('') is match(assent_unset)
-
-- name: Warn of a token in clear text
-  ansible.builtin.include_tasks: warn.yml
-  vars:
-    assent_warning: >-
-      The metrics use HTTP, so their token crosses the network in clear text. Set http_tls_cert and http_tls_key on each
-      machine: see "HTTPS" on the manual's page "Monitoring".
+    loop_var: _assent_item
+    label: "{{ _assent_daemon.name }} {{ _assent_setting }}"
   when: >-
-    assent_settings_by_daemon.values() | rejectattr('http_tls_cert', 'defined') | map(attribute='http_listen', default='')
-    | reject('match', '"?(127[.]|localhost:|.::1.:)') | list != []
+    _assent_setting == 'http_token_file' or _assent_settings_by_daemon[_assent_daemon.name][_assent_setting]
+    | default('') is match(_assent_unset)
 
 - name: Restart the daemons
   ansible.builtin.systemd:
-    name: "{{ item }}"
+    name: "{{ _assent_item }}"
     state: restarted
-  loop: "{{ assent_daemons | map(attribute='name') | list }}"
+  loop: "{{ _assent_daemons | map(attribute='name') | list }}"
+  loop_control:
+    loop_var: _assent_item
   timeout: 180
 
 - name: Wait until the node is back

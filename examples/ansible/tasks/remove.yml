@@ -2,27 +2,31 @@
 
 - name: Drain the databases
   ansible.builtin.command:
-    argv: [txadmin, resource, drain, "{{ item }}"]
-  loop: "{{ assent_to_drain }}"
-  when: assent_is_inviter
+    argv: [txadmin, resource, drain, "{{ _assent_item }}"]
+  loop: "{{ _assent_to_drain }}"
+  loop_control:
+    loop_var: _assent_item
+  when: _assent_is_inviter
   changed_when: true
 
 - name: Delete their lines
   ansible.builtin.lineinfile:
     path: /etc/assent/txagentd.conf
-    regexp: "{{ assent_database_line }}"
+    regexp: "{{ _assent_database_line }}"
     state: absent
-  loop: "{{ assent_to_remove }}"
+  loop: "{{ _assent_to_remove }}"
+  loop_control:
+    loop_var: _assent_item
 
 - name: Delete their names from the setting serve
   ansible.builtin.lineinfile:
     path: /etc/assent/txagentd.conf
     regexp: '^[^#\w]*serve[ \t]*='
-    line: serve = {{ remaining | join(',') }}
-    state: "{{ 'present' if remaining else 'absent' }}"
+    line: serve = {{ _assent_staying | join(',') }}
+    state: "{{ 'present' if _assent_staying else 'absent' }}"
   vars:
-    remaining: "{{ assent_served | reject('in', assent_absent) | list }}"
-  when: remaining != assent_served
+    _assent_staying: "{{ _assent_served | reject('in', _assent_absent) | list }}"
+  when: _assent_staying != _assent_served
 
 - name: Restart the agent
   ansible.builtin.systemd:
@@ -32,9 +36,11 @@
 
 - name: Delete their passwords
   ansible.builtin.file:
-    path: /etc/assent/db-{{ item }}.password
+    path: /etc/assent/db-{{ _assent_item }}.password
     state: absent
-  loop: "{{ assent_to_remove }}"
+  loop: "{{ _assent_to_remove }}"
+  loop_control:
+    loop_var: _assent_item
 
 # Setup makes one password for all databases of a kind. The SQL kinds keep theirs, because the agent's account still has
 # that password when a database is added again.
@@ -44,26 +50,26 @@
     state: absent
   vars:
     # Each line begins with the kind. An unlisted database may be only in the agent's file, or only in the registry.
-    lines: >-
-      {{ assent_agent_settings | dict2items | selectattr('key', 'match', 'resource[.]') | list }}
-    gone: "{{ assent_absent | map('regex_replace', '^', 'resource.') | list }}"
-    removed: >-
-      {{ lines | selectattr('key', 'in', gone) | map(attribute='value') | list
-         + assent_resources | selectattr('resource', 'in', assent_absent) | map(attribute='kind') | list }}
-    others: "{{ assent_resources | rejectattr('resource', 'in', assent_absent) | list }}"
-    remaining: >-
-      {{ lines | rejectattr('key', 'in', gone) | map(attribute='value') | list
-         + others | map(attribute='kind') | list + others | map(attribute='settings', default='') | list
-         + assent_present | map('extract', assent_databases, 'kind') | list }}
+    _assent_lines: >-
+      {{ _assent_agent_settings | dict2items | selectattr('key', 'match', 'resource[.]') | list }}
+    _assent_gone: "{{ _assent_absent | map('regex_replace', '^', 'resource.') | list }}"
+    _assent_removed: >-
+      {{ _assent_lines | selectattr('key', 'in', _assent_gone) | map(attribute='value') | list
+         + _assent_resources | selectattr('resource', 'in', _assent_absent) | map(attribute='kind') | list }}
+    _assent_others: "{{ _assent_resources | rejectattr('resource', 'in', _assent_absent) | list }}"
+    _assent_staying: >-
+      {{ _assent_lines | rejectattr('key', 'in', _assent_gone) | map(attribute='value') | list
+         + _assent_others | map(attribute='kind') | list + _assent_others | map(attribute='settings', default='') | list
+         + _assent_present | map('extract', _assent_databases, 'kind') | list }}
   when:
-    - removed | map('string') | select('match', '"?redis') | list != []
-    - remaining | map('string') | select('search', '^"?redis|/redis[.]pass') | list == []
-  register: assent_deleted
+    - _assent_removed | map('string') | select('match', '"?redis') | list != []
+    - _assent_staying | map('string') | select('search', '^"?redis|/redis[.]pass') | list == []
+  register: _assent_deleted
 
 - name: Warn that the servers keep that password # noqa: no-handler (a handler cannot be part of a step)
   ansible.builtin.include_tasks: warn.yml
   vars:
-    assent_warning: >-
+    _assent_warning: >-
       No Redis database remains, so the agent's password for Redis is deleted. Drop the user assent_agent on those
       servers, because it would keep the old password if you add one of them again.
-  when: assent_deleted is changed
+  when: _assent_deleted is changed

@@ -9,49 +9,49 @@
     # A machine that still differs may have failed in an earlier run.
     - name: Save a member's folder
       when:
-        - assent_has_data and assent_failure is not defined and not assent_is_older_than_backup
-        - assent_failures == [] or assent_differences == [] or (assent_saved_folder ~ '/join.json') is not exists
+        - _assent_has_data and _assent_failure is not defined and not _assent_is_older_than_backup
+        - _assent_failures == [] or _assent_differences == [] or (_assent_saved_folder ~ '/join.json') is not exists
       block:
         - name: Ask the leader about the node
           ansible.builtin.command: txadmin --json --timeout 30s node list
-          register: assent_nodes_now
+          register: _assent_nodes_now
           changed_when: false
 
         - name: Save the folder of a live voter
           ansible.builtin.include_tasks: fetch_folder.yml
           vars:
-            assent_examined_nodes: "{{ (assent_nodes_now.stdout | from_json).nodes }}"
+            _assent_examined_nodes: "{{ (_assent_nodes_now.stdout | from_json).nodes }}"
           when: >-
-            assent_node | int in assent_examined_nodes | selectattr('alive') | rejectattr('role', '==', 'catching up')
-                                 | map(attribute='node') | reject('in', assent_old_copies) | list
+            _assent_node | int in _assent_examined_nodes | selectattr('alive') | rejectattr('role', '==', 'catching up')
+                                 | map(attribute='node') | reject('in', _assent_old_copies) | list
   always:
     # After an unfinished run, the inviter may have the only copy of a new machine's keys.
     - name: Delete the folders on the machine
       ansible.builtin.file:
-        path: "{{ assent_own_folder | dirname if assent_failures + assent_missing == [] else assent_own_folder }}"
+        path: "{{ _assent_own_folder | dirname if _assent_failures + _assent_missing == [] else _assent_own_folder }}"
         state: absent
       changed_when: false
 
     - name: Look for the folders that remain
-      ansible.builtin.shell: ls -d {{ assent_own_folder | dirname }}/*/ 2>/dev/null || true
-      register: assent_remaining
+      ansible.builtin.shell: ls -d {{ _assent_own_folder | dirname }}/*/ 2>/dev/null || true
+      register: _assent_remaining
       changed_when: false
-      when: assent_failures + assent_missing != []
+      when: _assent_failures + _assent_missing != []
 
     - name: Name the folders that remain
       ansible.builtin.include_tasks: warn.yml
       vars:
-        assent_warning: >-
-          These secret folders remain on {{ inventory_hostname }}: {{ assent_remaining.stdout_lines | join(', ') }}. They
-          control the group and its databases. The next run that succeeds deletes them.
-      when: assent_remaining.stdout_lines | default([]) != []
+        _assent_warning: >-
+          These secret folders remain on {{ inventory_hostname }}: {{ _assent_remaining.stdout_lines | join(', ') }}.
+          They control the group and its databases. The next run that succeeds deletes them.
+      when: _assent_remaining.stdout_lines | default([]) != []
 
     - name: Say that the folder was not saved
       ansible.builtin.include_tasks: warn.yml
       vars:
-        assent_warning: >-
+        _assent_warning: >-
           This run has not saved the folder of {{ inventory_hostname }}, because
-          {{ 'the group is older than its backup' if assent_is_older_than_backup
-             else 'the machine is unfinished' if assent_failures else 'its node is not a live voter' }}. An earlier saved
+          {{ 'the group is older than its backup' if _assent_is_older_than_backup
+             else 'the machine is unfinished' if _assent_failures else 'its node is not a live voter' }}. An earlier saved
           folder stays as it is.
-      when: assent_has_data and not assent_is_saved | default(false)
+      when: _assent_has_data and not _assent_is_saved | default(false)

@@ -1,10 +1,10 @@
-# Runs the file assent_step. After a failure, assent_may_change is false on all machines.
+# Runs the file _assent_step. After a failure, _assent_may_change is false on all machines.
 
 - name: Run a step
   block:
-    - name: Run {{ assent_step }}
-      ansible.builtin.include_tasks: "{{ assent_step }}"
+    - name: Run {{ _assent_step }}
+      ansible.builtin.include_tasks: "{{ _assent_step }}"
   rescue:
     - name: Note the failure
       ansible.builtin.set_fact:
-        assent_failure: "{{ assent_failure | default(inventory_hostname ~ ': ' ~ assent_failure_cause) }}"
+        _assent_failure: "{{ _assent_failure | default(inventory_hostname ~ ': ' ~ _assent_failure_cause) }}"

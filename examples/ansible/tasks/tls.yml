@@ -6,7 +6,7 @@
 - name: Change the mode of TLS
   ansible.builtin.import_tasks: setup.yml
   vars:
-    assent_arguments: [--tls, "{{ assent_tls }}"]
+    _assent_arguments: [--tls, "{{ assent_tls }}"]
 
 - name: Wait until the node is back
   ansible.builtin.import_tasks: await_nodes.yml

@@ -8,9 +8,9 @@
     # All machines may have started from old images. No node then counts as an old copy, so save.yml needs this fact.
     - name: Note whether the earlier backup is newer than the group
       ansible.builtin.set_fact:
-        assent_has_newer_backup: "{{ 'Keep the backup' in assent_failure_cause }}"
+        _assent_has_newer_backup: "{{ 'Keep the backup' in _assent_failure_cause }}"
 
     - name: Warn that there is no new backup
       ansible.builtin.include_tasks: warn.yml
       vars:
-        assent_warning: The playbook goes on without a new backup. {{ assent_failure_cause }}
+        _assent_warning: The playbook goes on without a new backup. {{ _assent_failure_cause }}

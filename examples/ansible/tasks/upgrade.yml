@@ -1,42 +1,42 @@
-# Gives the members the new release. Programs of different releases may refuse each other, so all old daemons stop before
-# a new one starts. Each step begins only when the one before has succeeded on every machine.
+# Gives the members the new release. Programs of different releases may refuse each other, so all old daemons stop
+# before a new one starts. Each step begins only when the one before has succeeded on every machine.
 
 - name: Download the packages that the new release needs
   ansible.builtin.include_tasks: step.yml
   vars:
-    assent_step: upgrade/download.yml
-  when: assent_may_change and assent_needs_upgrade
+    _assent_step: upgrade/download.yml
+  when: _assent_may_change and _assent_needs_upgrade
 
 - name: Stop all daemons
   ansible.builtin.include_tasks: step.yml
   vars:
-    assent_step: upgrade/stop.yml
-  when: assent_may_change and assent_needs_upgrade
+    _assent_step: upgrade/stop.yml
+  when: _assent_may_change and _assent_needs_upgrade
 
 - name: Install the new release
   ansible.builtin.include_tasks: step.yml
   vars:
-    assent_step: install.yml
-  when: assent_may_change and assent_needs_upgrade
+    _assent_step: install.yml
+  when: _assent_may_change and _assent_needs_upgrade
 
 - name: Start all daemons
   ansible.builtin.include_tasks: step.yml
   vars:
-    assent_step: upgrade/start.yml
-  when: assent_may_change and assent_needs_upgrade
+    _assent_step: upgrade/start.yml
+  when: _assent_may_change and _assent_needs_upgrade
 
 # The later steps need a leader, so end the playbook on all machines.
 - name: Stop if the upgrade has failed
   ansible.builtin.fail:
     msg: >-
       The upgrade is unfinished, so the daemons may be stopped. Correct the cause, and run the playbook again.
-      {{ assent_failures | join(' ') }}
-  when: assent_failures != []
+      {{ _assent_failures | join(' ') }}
+  when: _assent_failures != []
 
 - name: Remind the operator of the applications
   ansible.builtin.include_tasks: warn.yml
   vars:
-    assent_warning: >-
+    _assent_warning: >-
       The daemons have the new release. Upgrade and restart all applications too, because the daemons may refuse older
       ones.
-  when: assent_may_change and assent_needs_upgrade
+  when: _assent_may_change and _assent_needs_upgrade

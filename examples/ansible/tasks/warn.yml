@@ -1,9 +1,9 @@
-# Shows assent_warning. doctor.yml repeats it at the end of the run.
+# Shows _assent_warning. doctor.yml repeats it at the end of the run.
 
 - name: Warn
   ansible.builtin.debug:
-    msg: "Warning: {{ assent_warning }}"
+    msg: "Warning: {{ _assent_warning }}"
 
 - name: Keep the warning for the end
   ansible.builtin.set_fact:
-    assent_kept_warnings: "{{ assent_kept_warnings | default([]) + [assent_warning] }}"
+    _assent_kept_warnings: "{{ _assent_kept_warnings | default([]) + [_assent_warning] }}"

@@ -3,7 +3,7 @@
 - name: Record that the machine begins to join
   ansible.builtin.include_tasks: mark.yml
   vars:
-    assent_mark: joining-{{ inventory_hostname }}
+    _assent_mark: joining-{{ inventory_hostname }}
 
 - name: Take the machine's old place
   block:
@@ -12,17 +12,18 @@
   always:
     - name: Delete the copy of the folder
       ansible.builtin.file:
-        path: "{{ assent_own_folder }}"
+        path: "{{ _assent_own_folder }}"
         state: absent
       changed_when: false
 
 - name: Check that the node is a voter
   ansible.builtin.command: txadmin --json node list --wait
-  register: assent_listed_nodes
+  register: _assent_nodes_now
   changed_when: false
   failed_when: >-
-    assent_listed_nodes.rc != 0 or assent_node | int not in
-    (assent_listed_nodes.stdout | from_json).nodes | rejectattr('role', '==', 'catching up') | map(attribute='node') | list
+    _assent_nodes_now.rc != 0 or _assent_node | int not in
+    (_assent_nodes_now.stdout | from_json).nodes | rejectattr('role', '==', 'catching up') | map(attribute='node')
+    | list
 
 - name: Give the application its key
   ansible.builtin.file:
@@ -39,4 +40,4 @@
 - name: Record that it has joined
   ansible.builtin.include_tasks: mark.yml
   vars:
-    assent_mark: joined-{{ inventory_hostname }}
+    _assent_mark: joined-{{ inventory_hostname }}

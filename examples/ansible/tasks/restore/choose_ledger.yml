@@ -2,10 +2,12 @@
 
 - name: Make the restore's directory
   ansible.builtin.file:
-    path: "{{ item }}"
+    path: "{{ _assent_item }}"
     state: directory
     mode: "0700"
-  loop: ["{{ assent_restores }}", "{{ assent_restore_dir }}", "{{ assent_restore_dir }}/steps"]
+  loop: ["{{ _assent_restores }}", "{{ _assent_restore_dir }}", "{{ _assent_restore_dir }}/steps"]
+  loop_control:
+    loop_var: _assent_item
   delegate_to: localhost
   become: false
 
@@ -14,42 +16,43 @@
 
 - name: Salvage each survivor's log
   ansible.builtin.include_tasks: salvage.yml
-  loop: "{{ assent_restore_plan.survivors }}"
+  loop: "{{ _assent_restore_plan.survivors }}"
   loop_control:
-    loop_var: assent_survivor
+    loop_var: _assent_survivor
 
 # txadmin compares a file only with a node, so the headers decide between the files that no survivor has beaten.
 - name: Take the newest ledger
   vars:
-    newest: "{{ assent_ledgers | sort(attribute='order') | last }}"
+    _assent_newest: "{{ _assent_ledgers | sort(attribute='order') | last }}"
   block:
     - name: Stop if there is no ledger
       ansible.builtin.fail:
         msg: >-
           No machine has a node's data or a backup, and {{ assent_folders }} has no assent.backup. Name a backup with
           -e assent_backup=FILE, such as a copy of a machine's /var/backups/assent/assent.backup.
-      when: assent_ledgers == []
+      when: _assent_ledgers == []
 
     - name: Keep it as ledger.backup
       ansible.builtin.copy:
-        src: "{{ assent_restore_dir }}/{{ newest.file }}"
-        dest: "{{ assent_restore_dir }}/ledger.backup"
+        src: "{{ _assent_restore_dir }}/{{ _assent_newest.file }}"
+        dest: "{{ _assent_restore_dir }}/ledger.backup"
         mode: "0600"
       delegate_to: localhost
       become: false
 
     - name: Add it to the plan
       ansible.builtin.set_fact:
-        assent_restore_plan: >-
-          {{ assent_restore_plan | combine({'ledger': newest.origin, 'unconfirmed': assent_unconfirmed | default([])}) }}
+        _assent_restore_plan: >-
+          {{ _assent_restore_plan
+             | combine({'ledger': _assent_newest.origin, 'unconfirmed': _assent_unconfirmed | default([])}) }}
 
     - name: Show the choice
       ansible.builtin.debug:
-        msg: Restoring {{ newest.origin }}, which is the newest ledger.
+        msg: Restoring {{ _assent_newest.origin }}, which is the newest ledger.
 
 - name: Make the fetched files private
   ansible.builtin.file:
-    path: "{{ assent_restore_dir }}"
+    path: "{{ _assent_restore_dir }}"
     mode: go=
     recurse: true
   delegate_to: localhost
@@ -60,9 +63,11 @@
 
 - name: Record the plan
   ansible.builtin.copy:
-    content: "{{ assent_restore_plan | to_nice_json | string }}\n"
-    dest: "{{ item }}"
+    content: "{{ _assent_restore_plan | to_nice_json | string }}\n"
+    dest: "{{ _assent_item }}"
     mode: "0600"
-  loop: ["{{ assent_restore_dir }}/steps/ledger", "{{ assent_restores }}/unfinished"]
+  loop: ["{{ _assent_restore_dir }}/steps/ledger", "{{ _assent_restores }}/unfinished"]
+  loop_control:
+    loop_var: _assent_item
   delegate_to: localhost
   become: false

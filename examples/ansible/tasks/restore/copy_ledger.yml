@@ -2,7 +2,7 @@
 
 - name: Copy the ledger
   ansible.builtin.copy:
-    src: "{{ assent_restore_dir }}/ledger.backup"
+    src: "{{ _assent_restore_dir }}/ledger.backup"
     dest: /etc/assent/restore
     owner: assent
     mode: "0600"
@@ -12,13 +12,13 @@
     empty=$(mktemp -d)
     trap 'rmdir "$empty"' EXIT
     txcoordd --check --config /dev/null --insecure=true --data_dir "$empty" --restore /etc/assent/restore >/dev/null
-  register: assent_read
+  register: _assent_read
   changed_when: false
   failed_when: false
 
 - name: Stop if the coordinator cannot read it
   ansible.builtin.fail:
     msg: >-
-      The coordinator cannot read {{ assent_restore_plan.ledger }}. If the file is damaged, move it away, or name another
-      with -e assent_backup=FILE. {{ assent_read.stderr }}
-  when: assent_read.rc != 0
+      The coordinator cannot read {{ _assent_restore_plan.ledger }}. If the file is damaged, move it away, or name
+      another with -e assent_backup=FILE. {{ _assent_read.stderr }}
+  when: _assent_read.rc != 0

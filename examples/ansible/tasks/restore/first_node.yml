@@ -3,12 +3,12 @@
 - name: Record that the old nodes are stopped
   ansible.builtin.include_tasks: mark.yml
   vars:
-    assent_mark: stopped
+    _assent_mark: stopped
 
 - name: Restore the ledger, and set the machine up
   block:
     - name: Let the node start from the ledger
-      when: not assent_has_data
+      when: not _assent_has_data
       block:
         - name: Copy the ledger
           ansible.builtin.include_tasks: copy_ledger.yml
@@ -29,18 +29,18 @@
 - name: Ask the restored node
   ansible.builtin.include_tasks: ask_node.yml
   vars:
-    assent_tries: 5
+    _assent_tries: 5
 
 - name: Stop if it does not answer
   ansible.builtin.fail:
     msg: 'The restored node does not answer. Find the cause with "journalctl -u txcoordd".'
-  when: assent_status == {}
+  when: _assent_status == {}
 
 - name: Record the new log
   ansible.builtin.include_tasks: mark.yml
   vars:
-    assent_mark: log
-    assent_mark_text: "{{ assent_log }}"
+    _assent_mark: log
+    _assent_mark_text: "{{ _assent_log }}"
 
 - name: Delete the copy of the ledger
   ansible.builtin.file:

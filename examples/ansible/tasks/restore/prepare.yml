@@ -1,17 +1,17 @@
 # Only a blank machine gets the packages, because an upgrade would restart a surviving agent.
 
 - name: Install the packages
-  when: assent_is_blank
+  when: _assent_is_blank
   block:
     - name: Bring the packages
       ansible.builtin.include_tasks: ../bring_packages.yml
     - name: Install them
       ansible.builtin.include_tasks: ../install.yml
-      when: assent_needs_packages
+      when: _assent_needs_packages
 
 - name: Note that the machine has its packages
   ansible.builtin.set_fact:
-    assent_needs_packages: false
+    _assent_needs_packages: false
 
 # With this setting from an interrupted run, the node would refuse to start.
 - name: Delete the setting restore
@@ -24,10 +24,10 @@
   ansible.builtin.file:
     path: /etc/assent/restore
     state: absent
-  when: assent_is_first and 'log' in assent_steps
+  when: _assent_is_first and 'log' in _assent_steps
 
 - name: Start a survivor's node for the salvage, or a node of the restored group
-  when: assent_has_data and assent_status == {} and (not assent_resumes or assent_has_new_data)
+  when: _assent_has_data and _assent_status == {} and (not _assent_resumes or _assent_has_new_data)
   block:
     - name: Start txcoordd
       ansible.builtin.systemd:
@@ -38,12 +38,12 @@
     - name: Wait for its answer
       ansible.builtin.include_tasks: ask_node.yml
       vars:
-        assent_tries: 10
+        _assent_tries: 10
 
     - name: Stop if a survivor does not answer
       ansible.builtin.fail:
         msg: >-
           This machine has a node's data, but the node does not answer. Find the cause with "journalctl -u txcoordd". If
-          the data is damaged or an old copy, stop the node, move {{ assent_found_data_dir }} away, and add the machine to
-          assent_lost. txadmin reports: {{ assent_status_answer.stderr }}
-      when: assent_status == {} and not assent_resumes
+          the data is damaged or an old copy, stop the node, move {{ _assent_found_data_dir }} away, and add the machine
+          to assent_lost. txadmin reports: {{ _assent_status_answer.stderr }}
+      when: _assent_status == {} and not _assent_resumes

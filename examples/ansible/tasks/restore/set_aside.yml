@@ -6,18 +6,19 @@
     name: txcoordd
     state: stopped
 
-- name: Move its data into {{ assent_aside }}
+- name: Move its data into {{ _assent_aside }}
   ansible.builtin.shell: |
     set -e
-    for file in {{ assent_found_data_dir | quote }}/meta {{ assent_found_data_dir | quote }}/* {{ assent_found_data_dir | quote }}/.[!.]*; do
+    data={{ _assent_found_data_dir | quote }}
+    for file in "$data"/meta "$data"/* "$data"/.[!.]*; do
         [ -e "$file" ] && [ "${file##*/}" != lost+found ] || continue
-        install -d -m 700 {{ assent_aside | quote }}
-        mv -v --backup=numbered -t {{ assent_aside | quote }} "$file"
+        install -d -m 700 {{ _assent_aside | quote }}
+        mv -v --backup=numbered -t {{ _assent_aside | quote }} "$file"
     done
     sync
-  register: assent_moved
-  changed_when: assent_moved.stdout != ''
+  register: _assent_moved
+  changed_when: _assent_moved.stdout != ''
 
 - name: Note that the machine has no data
   ansible.builtin.set_fact:
-    assent_has_data: false
+    _assent_has_data: false

@@ -6,5 +6,5 @@
 
 - name: Download the packages
   ansible.builtin.command:
-    argv: "{{ assent_apt_command + ['--download-only'] }}"
+    argv: "{{ _assent_apt_command + ['--download-only'] }}"
   changed_when: false

@@ -2,12 +2,12 @@
 
 - name: Look for an interrupted upgrade
   ansible.builtin.stat:
-    path: "{{ assent_upgrade_mark }}"
+    path: "{{ _assent_upgrade_mark }}"
     get_checksum: false
-  register: assent_interrupted
+  register: _assent_interrupted
 
 - name: Finish the upgrade
-  when: ansible_play_hosts | map('extract', hostvars, ['assent_interrupted', 'stat', 'exists']) is any
+  when: ansible_play_hosts | map('extract', hostvars, ['_assent_interrupted', 'stat', 'exists']) is any
   block:
     - name: Stop if the upgrade cannot go on
       ansible.builtin.assert:
@@ -18,6 +18,6 @@
       ansible.builtin.include_tasks: ../bring_packages.yml
     - name: Include the machines that have the new release, but may not run it yet
       ansible.builtin.set_fact:
-        assent_needs_upgrade: "{{ assent_needs_upgrade or assent_interrupted.stat.exists }}"
+        _assent_needs_upgrade: "{{ _assent_needs_upgrade or _assent_interrupted.stat.exists }}"
     - name: Upgrade the machines
       ansible.builtin.include_tasks: ../upgrade.yml

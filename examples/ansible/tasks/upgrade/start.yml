@@ -1,21 +1,25 @@
 # The daemons and txadmin refuse these lines, which were valid in 0.12.0.
 - name: Remove the mode off of TLS from the settings
   ansible.builtin.lineinfile:
-    path: /etc/assent/{{ item }}
+    path: /etc/assent/{{ _assent_item }}
     regexp: '^[ \t]*(tls|(export[ \t]+)?ASSENT_TLS)[ \t]*=[ \t]*["'']?off\b'
     state: absent
   loop: [txcoordd.conf, txagentd.conf, group.env]
+  loop_control:
+    loop_var: _assent_item
 
 - name: Start the daemons
   ansible.builtin.systemd:
-    name: "{{ item }}"
+    name: "{{ _assent_item }}"
     state: started
     no_block: true # they are ready only when the group has a leader
   loop: [txcoordd, txagentd]
+  loop_control:
+    loop_var: _assent_item
 
 - name: Wait for a leader
   ansible.builtin.command: txadmin --timeout 2min node list
-  register: assent_after_upgrade
+  register: _assent_after_upgrade
   changed_when: false
   failed_when: false
 
@@ -23,10 +27,11 @@
 - name: Stop if the group has no leader
   ansible.builtin.fail:
     msg: >-
-      No leader answers. Find the cause with "journalctl -u txcoordd". {{ assent_after_upgrade.stderr }}
-  when: 0 not in ansible_play_hosts | map('extract', hostvars) | map(attribute='assent_after_upgrade.rc', default=1) | list
+      No leader answers. Find the cause with "journalctl -u txcoordd". {{ _assent_after_upgrade.stderr }}
+  when: >-
+    0 not in ansible_play_hosts | map('extract', hostvars) | map(attribute='_assent_after_upgrade.rc', default=1) | list
 
 - name: Note that the daemons run again
   ansible.builtin.file:
-    path: "{{ assent_upgrade_mark }}"
+    path: "{{ _assent_upgrade_mark }}"
     state: absent

@@ -1,9 +1,11 @@
 - name: Note that the upgrade has begun, and that the SQL scripts are due
   ansible.builtin.copy:
     content: ""
-    dest: "{{ item }}"
+    dest: "{{ _assent_item }}"
     mode: "0600"
-  loop: ["{{ assent_scripts_mark }}", "{{ assent_upgrade_mark }}"]
+  loop: ["{{ _assent_scripts_mark }}", "{{ _assent_upgrade_mark }}"]
+  loop_control:
+    loop_var: _assent_item
 
 # An agent needs the coordinators to finish its open branches.
 - name: Stop the agent
