@@ -102,6 +102,10 @@ _assent_plan: >-
      + (['witness'] if _assent_needs_witness else [])
      + (['tls'] if _assent_needs_tls else [])
      + _assent_to_remove | map('regex_replace', '^', 'remove ') | list }}
+# The upgraded machines that reach a leader
+_assent_with_leader: >-
+  {{ ansible_play_hosts | map('extract', hostvars) | selectattr('_assent_after_upgrade.rc', 'defined')
+     | selectattr('_assent_after_upgrade.rc', '==', 0) | map(attribute='inventory_hostname') | list }}
 _assent_scripts_are_due: "{{ ansible_play_hosts | map('extract', hostvars, '_assent_needs_scripts') is any }}"
 _assent_runs_scripts: "{{ assent_run_scripts | default(true) }}"
 _assent_scripts_advice: Run the new setup script there yourself, as in the steps of the manual's page "Upgrade".

@@ -28,8 +28,14 @@
   ansible.builtin.fail:
     msg: >-
       No leader answers. Find the cause with "journalctl -u txcoordd". {{ _assent_after_upgrade.stderr }}
-  when: >-
-    0 not in ansible_play_hosts | map('extract', hostvars) | map(attribute='_assent_after_upgrade.rc', default=1) | list
+  when: _assent_with_leader == []
+
+# Setup would do this, but an upgrade runs it only for the SQL scripts.
+- name: Let the key app send statements to the databases
+  ansible.builtin.command:
+    argv: [txadmin, --timeout, 2min, key, grant, --unless-withdrawn, app, "{{ _assent_present | join(',') }}"]
+  when: inventory_hostname == _assent_with_leader[0]
+  changed_when: true
 
 - name: Note that the daemons run again
   ansible.builtin.file:
