@@ -1,8 +1,9 @@
 #!/usr/bin/python3
 """variables.py DIRECTORY checks the variables of the playbooks in that directory.
 
-A playbook's variable hides the inventory's variable of the same name, so each must begin with _assent_. Ansible's error
-for a template quotes the values that it was evaluating, so only a task with no_log may evaluate a secret setting.
+A playbook's variable hides the inventory's variable of the same name, so each must begin with _assent_.
+Ansible's error for a template quotes the values that it was evaluating, so only a task with no_log may evaluate
+a secret setting.
 """
 
 import sys
@@ -28,7 +29,8 @@ def find_names(value, is_condition=False):
         for member in value:
             yield from find_names(member, is_condition)
     elif isinstance(value, str):
-        yield from jinja2.Environment().parse("{{ " + value + " }}" if is_condition else value).find_all(nodes.Name)
+        template = "{{ " + value + " }}" if is_condition else value
+        yield from jinja2.Environment().parse(template).find_all(nodes.Name)
 
 
 def read_names(value):
@@ -50,8 +52,9 @@ class Playbooks:
             self.parts.append((path, {"vars": yaml.safe_load(path.read_text())}))
         for path in sorted(directory.glob("templates/*")):
             self.parts.append((path, {"template": path.read_text()}))
-        for path in [directory / "assent.yml", directory / "restore.yml", *sorted(directory.glob("tasks/**/*.yml"))]:
-            self.parts += [(f"{path}: {task['name']}", task) for task in list_tasks(yaml.safe_load(path.read_text()))]
+        for path in [directory / "assent.yml", directory / "restore.yml", *directory.glob("tasks/**/*.yml")]:
+            for task in list_tasks(yaml.safe_load(path.read_text())):
+                self.parts.append((f"{path}: {task['name']}", task))
         self.lazy = [pair for _, task in self.parts for pair in task.get("vars", {}).items()]
         self.facts = {name for _, task in self.parts for name in self.list_facts(task)}
         self.defined = {name for _, task in self.parts for name in self.list_definitions(task)}
@@ -91,7 +94,8 @@ class Playbooks:
 
 def main():
     playbooks = Playbooks(Path(sys.argv[1]))
-    faults = [f"FAILED  {place}: {fault}" for place, task in playbooks.parts for fault in playbooks.find_faults(task)]
+    faults = [f"FAILED  {place}: {fault}"
+              for place, task in playbooks.parts for fault in playbooks.find_faults(task)]
     print("\n".join(faults) or f"ok      {len(playbooks.defined)} variables of the playbooks")
     return 1 if faults else 0
 
