@@ -172,7 +172,9 @@ BEGIN NOT ATOMIC
     END IF;
     WHILE rest <> '' DO
         SET name = TRIM(SUBSTRING_INDEX(rest, ',', 1));
-        IF grants_all OR NOT FIND_IN_SET(CONVERT(HEX(REPLACE(name, backslash, '')) USING ascii), prepared_databases)
+        -- txadmin setup sets @databases_are_known if it has prepared them before.
+        IF grants_all OR (@databases_are_known IS NOT TRUE AND
+            NOT FIND_IN_SET(CONVERT(HEX(REPLACE(name, backslash, '')) USING ascii), prepared_databases))
         THEN
             -- GRANT takes a database's name as a pattern.
             SET name = REPLACE(REPLACE(name, '`', '``'), backslash, REPEAT(backslash, 2));
@@ -187,8 +189,10 @@ BEGIN NOT ATOMIC
     EXECUTE IMMEDIATE CONCAT('GRANT EXECUTE ON PROCEDURE assent.binlog_status TO ', @agent);
     IF @applications <> '' THEN
         BEGIN
-            DECLARE EXIT HANDLER FOR 1133 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
-                'One of the applications has no account on this server. Create it, then run this script again';
+            DECLARE advice TEXT CHARACTER SET utf8mb4 DEFAULT CONCAT(
+                'One of the applications has no account on this server: ', LEFT(@applications, 300),
+                '. Create it, or name it with its host, and run this again');
+            DECLARE EXIT HANDLER FOR 1133 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = advice;
             EXECUTE IMMEDIATE CONCAT('GRANT SELECT, INSERT ON assent.receipt TO ', @applications);
         END;
     END IF;

@@ -166,7 +166,9 @@ BEGIN
     END IF;
     WHILE rest <> '' DO
         SET name = TRIM(SUBSTRING_INDEX(rest, ',', 1));
-        IF grants_all OR NOT FIND_IN_SET(CONVERT(HEX(REPLACE(name, backslash, '')) USING ascii), prepared_databases)
+        -- txadmin setup sets @databases_are_known if it has prepared them before.
+        IF grants_all OR (@databases_are_known IS NOT TRUE AND
+            NOT FIND_IN_SET(CONVERT(HEX(REPLACE(name, backslash, '')) USING ascii), prepared_databases))
         THEN
             -- GRANT takes a database's name as a pattern, unless partial_revokes is on.
             IF NOT @@partial_revokes THEN

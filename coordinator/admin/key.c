@@ -103,10 +103,25 @@ static int read_entry(const struct admin_request *rq, struct key_entry *entry, s
     return key_entry_parse(line, entry, e);
 }
 
+/* Adds the grant as "statements", and its names that the registry lacks as "unregistered". A grant may precede
+ * its resource, so those are no error. */
+static void describe_grant(struct admin_request *rq, const char *allowed)
+{
+    char copy[KEY_GRANT_LIMIT + 1], *rest = strcpy(copy, allowed), missing[KEY_GRANT_LIMIT + 1] = "",
+                                    *end = missing;
+
+    for (const char *name = strsep(&rest, ","); name != NULL; name = strsep(&rest, ",")) {
+        if (wire_name_valid(name) && ledger_get_resource(leader_ledger(rq->with->leader), name) == NULL)
+            end = stpcpy(stpcpy(end, end > missing ? "," : ""), name);
+    }
+    cJSON_AddStringToObject(rq->answer, "statements", allowed);
+    cJSON_AddStringToObject(rq->answer, "unregistered", missing);
+}
+
 static void describe_added_key(struct admin_request *rq, const struct ledger_key *k)
 {
     cJSON_ReplaceItemInObjectCaseSensitive(rq->answer, "resources", cJSON_CreateString(k->grant));
-    cJSON_AddStringToObject(rq->answer, "statements", k->statements.allowed);
+    describe_grant(rq, k->statements.allowed);
     if ((k->roles & ROLE_COORDINATOR) != 0)
         json_add_number(rq->answer, "keys_version", ledger_keys_version(leader_ledger(rq->with->leader)));
 }
@@ -172,15 +187,19 @@ int admin_key_add(struct admin_request *rq, struct tx_error *e)
 /* key_grant: {name, statements, unless_withdrawn}, and key_withdraw: {name, statements} -> name, and in
  * "statements" all resources to which its keys may now send statements */
 
+static const char *find_grant(const struct admin_request *rq)
+{
+    const struct ledger_key *k =
+        ledger_get_named_key(leader_ledger(rq->with->leader), json_text(rq->answer, "name"));
+
+    return k != NULL ? k->statements.allowed : "";
+}
+
 static void on_grant_changed(void *arg, int rc, enum verdict decision)
 {
-    struct admin_request *rq = arg;
-    const struct ledger_key *k =
-        ledger_get_named_key(leader_ledger(rq->with->leader), json_string(rq->answer, "name"));
-
     (void)decision;
-    cJSON_AddStringToObject(rq->answer, "statements", k != NULL ? k->statements.allowed : "");
-    admin_act_end(rq, rc);
+    describe_grant(arg, find_grant(arg));
+    admin_act_end(arg, rc);
 }
 
 static int change_grant(struct admin_request *rq, const char *command, enum grant_change change,
@@ -203,8 +222,12 @@ static int change_grant(struct admin_request *rq, const char *command, enum gran
     /* Let setup and the chart go on if an operator has revoked the key that they made. */
     if (rc == TX_ENOTFOUND && change == GRANT_OFFER) {
         *e = (struct tx_error){0};
-        return add_answer_text(rq, "statements", "", e);
+        describe_grant(rq, "");
+        return TX_OK;
     }
+    rq->is_in_effect = rc == TX_EREFUSED && change == GRANT_WITHDRAW && strcmp(find_grant(rq), "*") != 0;
+    if (rq->is_in_effect)
+        describe_grant(rq, find_grant(rq));
     return admin_act_begin(rq, rc);
 }
 

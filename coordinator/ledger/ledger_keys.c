@@ -53,17 +53,27 @@ static void keys_changed(struct ledger *l, uint64_t index)
     l->keys_version = l->keys_version < index ? index : l->keys_version + 1;
 }
 
+/* Gives a new key the grant of its name. Of revoked keys it takes only the withdrawals. */
+static void inherit_grant(const struct ledger *l, struct ledger_key *k)
+{
+    for (const struct known_key *e = l->keys; e != NULL; e = e->hh.next) {
+        if (strcmp(e->k.name, k->name) != 0)
+            continue;
+        statement_grant_note_withdrawn(&k->statements, e->k.statements.withdrawn);
+        if (!e->k.revoked)
+            strcpy(k->statements.allowed, e->k.statements.allowed);
+    }
+}
+
 int ledger_add_key(struct ledger *l, uint64_t index, const struct record *r)
 {
     struct ledger_key k = {
         .name = r->key.name, .grant = r->key.grant, .roles = r->key.roles, .added_ms = r->at_ms};
-    const struct ledger_key *namesake = ledger_get_named_key(l, k.name);
 
     if (ledger_find_key(l, r->key.key) != NULL || HASH_COUNT(l->keys) >= KEY_LIMIT ||
         !ledger_key_fits(l, k.name, k.roles, k.grant))
         return 0;
-    if (namesake != NULL)
-        k.statements = namesake->statements;
+    inherit_grant(l, &k);
     memcpy(k.key, r->key.key, KEY_SIZE);
     if (ledger_put_key(l, &k) == NULL)
         return TX_ENOMEM;

@@ -34,10 +34,10 @@ static int add(struct statement_grant *g, const char *resources, struct tx_error
     return rc;
 }
 
-/* Refuses a name that was never granted, because after a typo the intended resource would stay open. */
+/* Refuses a name that is not granted, because after a typo the intended resource would stay open. */
 static int check_withdrawal(const struct statement_grant *g, const char *resources, struct tx_error *e)
 {
-    char absent[KEY_GRANT_LIMIT + 1], unknown[KEY_GRANT_LIMIT + 1];
+    char unknown[KEY_GRANT_LIMIT + 1];
 
     if (is_all(resources))
         return TX_OK;
@@ -45,9 +45,16 @@ static int check_withdrawal(const struct statement_grant *g, const char *resourc
         return err_set(
             e, TX_EREFUSED,
             "this key's grant is for all resources. Withdraw '*', and then grant those that it needs");
-    if (*subtract(subtract(resources, g->allowed, absent), g->withdrawn, unknown) != '\0')
+    if (*subtract(resources, g->allowed, unknown) != '\0')
         return err_set(e, TX_EREFUSED, "this key has no grant for %s; see txadmin key list", unknown);
     return TX_OK;
+}
+
+void statement_grant_note_withdrawn(struct statement_grant *g, const char *resources)
+{
+    char joined[KEY_GRANT_LIMIT + 1];
+
+    strcpy(g->withdrawn, grant_join(g->withdrawn, resources, joined, NULL) == TX_OK ? joined : "*");
 }
 
 static int withdraw(struct statement_grant *g, const char *resources, struct tx_error *e)
@@ -58,7 +65,7 @@ static int withdraw(struct statement_grant *g, const char *resources, struct tx_
     if (rc != TX_OK)
         return rc;
     strcpy(g->allowed, subtract(g->allowed, resources, list));
-    strcpy(g->withdrawn, grant_join(g->withdrawn, resources, list, NULL) == TX_OK ? list : "*");
+    statement_grant_note_withdrawn(g, resources);
     return TX_OK;
 }
 

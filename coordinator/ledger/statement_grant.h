@@ -22,9 +22,11 @@ enum grant_change {
 };
 
 /* `resources` must have passed grant_check(). After an error, `g` is unchanged. TX_EINVAL: the list would be
- * too long. TX_EREFUSED: a resource to withdraw was never granted by its name. */
+ * too long. TX_EREFUSED: a resource to withdraw is not granted by its name. */
 int statement_grant_change(struct statement_grant *g, enum grant_change change, const char *resources,
                            struct tx_error *e);
+/* Adds to what an offer leaves out. */
+void statement_grant_note_withdrawn(struct statement_grant *g, const char *resources);
 bool statement_grant_equal(const struct statement_grant *a, const struct statement_grant *b);
 /* Returns false if the change has no effect. Returns true if it fails. */
 bool statement_grant_is_due(const struct statement_grant *g, enum grant_change change, const char *resources);

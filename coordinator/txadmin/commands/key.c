@@ -159,6 +159,14 @@ static void describe_statements(const cJSON *answer, char *out, size_t size)
              resources);
 }
 
+static enum exit_status print_change(const struct arguments *a, cJSON *answer, const char *done)
+{
+    if (!a->json && *json_text(answer, "unregistered") != '\0')
+        complain("check these names, because the group has no such resource yet: %s",
+                 json_text(answer, "unregistered"));
+    return request_print_act(a, answer, done);
+}
+
 static enum exit_status key_add(const struct arguments *a)
 {
     const char *field[5] = {NULL}, *served;
@@ -184,7 +192,7 @@ static enum exit_status key_add(const struct arguments *a)
              *served != '\0' ? ", and may serve " : "", served, *statements != '\0' ? " It may " : "",
              statements, *statements != '\0' ? "." : "");
     key_await_delivery(a, answer);
-    return request_print_act(a, answer, done);
+    return print_change(a, answer, done);
 }
 
 static enum exit_status change_grant(const struct arguments *a, cJSON *question)
@@ -197,7 +205,7 @@ static enum exit_status change_grant(const struct arguments *a, cJSON *question)
         return status;
     describe_statements(answer, statements, sizeof statements);
     snprintf(done, sizeof done, "%s may now %s.", a->operands[1], statements);
-    return request_print_act(a, answer, done);
+    return print_change(a, answer, done);
 }
 
 static enum exit_status key_grant(const struct arguments *a)

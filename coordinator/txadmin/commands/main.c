@@ -218,7 +218,7 @@ static const struct command commands[] = {
      "key revoke NAME|KEY                 permanently revoke one key, or all keys of a name; asks first\n"
      "key show FILE                       print the public key of a key file; needs no coordinator\n"
      "\n"
-     "ROLE is client, agent, operator, observer or coordinator. RESOURCES are names, or * for all.\n"
+     "ROLE is client, agent, operator, observer or coordinator. RESOURCES are names, or '*' for all.\n"
      "Separate several with commas. An agent may serve them, and a client may send them statements. A key\n"
      "with both roles takes two lists, the agent's first. A client needs none for its own connections.\n"
      "\n"

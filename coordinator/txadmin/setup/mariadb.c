@@ -90,6 +90,19 @@ struct preamble {
     const char *sql_mode; /* with it, backslashes are escape characters, and a GRANT to an unknown user fails */
 };
 
+/* Returns whether an earlier run has given the agent this database, with the same server and user. */
+static bool was_prepared(const struct setup *s, const struct setup_database *d)
+{
+    static const char *const keywords[] = {"host", "port", "unix_socket", "user", "dbname"};
+    char line[SETUP_SETTINGS_SIZE] = "", kind[SETUP_KIND_SIZE], before[SETUP_TEXT_SIZE], now[SETUP_TEXT_SIZE];
+    bool is_same = setup_read_resource(s, d->name, line, &(struct tx_error){0}) == TX_OK && *line != '\0';
+
+    for (size_t i = 0; is_same && i < sizeof keywords / sizeof *keywords; i++)
+        is_same = strcmp(setup_find_pair(setup_split_kind(line, kind), keywords[i], "", before),
+                         setup_database_value(d, keywords[i], "", now)) == 0;
+    return is_same;
+}
+
 static void put_variables(FILE *f, const struct preamble *p, const struct setup *s,
                           const struct setup_database *d)
 {
@@ -103,6 +116,8 @@ static void put_variables(FILE *f, const struct preamble *p, const struct setup 
     setup_put_quoted(f, "SET @databases = ", setup_database_value(d, "dbname", "", value), ";\n");
     put_applications(f, s);
     put_agent(f, d);
+    /* The script cannot tell a new database from one in which the administrator has revoked every right. */
+    fprintf(f, "SET @databases_are_known = %d;\n", was_prepared(s, d));
     fprintf(f, "SET @new_installation = '%s', @regrant = '%s';\n", s->has_witnesses ? "on" : "off",
             s->options->regrant ? "on" : "off");
 }
@@ -298,7 +313,7 @@ static void pass_connection(struct client_options *c, const struct setup_databas
         c->argv[c->n++] = verifies ? "--ssl-verify-server-cert" : "--skip-ssl-verify-server-cert";
         /* Ask for TLS only if the server has it. Otherwise this client would take the connection for encrypted,
          * and send caching_sha2_password's password in clear text. On a socket, the client's default stays. */
-        if (m->tls || (m->prefers_tls && !setup_read_greeting(d->resolved).lacks_tls))
+        if (verifies || ((m->tls || m->prefers_tls) && !setup_read_greeting(d->resolved).lacks_tls))
             c->argv[c->n++] = "--ssl";
         else if (m->host != NULL)
             c->argv[c->n++] = "--skip-ssl";

@@ -283,6 +283,17 @@ TEST(test_revoked_rights_return_only_on_request)
     assert_int_equal(count_optional_rights(), 2);
 }
 
+TEST(test_a_database_without_any_right_stays_closed)
+{
+    static const char rights[] = "SELECT COUNT(*) FROM mysql.db WHERE user = 'assent_agent' AND db = 'bank'";
+
+    world_sql(kit.bank[1], "REVOKE ALL ON bank.* FROM assent_agent@'127.0.0.1'");
+    assert_command("add \"bank_b $K\" || :", 0, "Preparing bank_b");
+    assert_int_equal(world_sql_number(kit.bank[1], rights), 0);
+    assert_command("add \"bank_b $K\" --regrant", 0, "0 errors");
+    assert_int_equal(world_sql_number(kit.bank[1], rights), 1);
+}
+
 /* The printed SQL is meant for a server on another machine. */
 TEST(test_an_account_for_some_hosts_gets_no_twin_for_all)
 {

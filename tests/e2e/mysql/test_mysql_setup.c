@@ -63,6 +63,8 @@ TEST(test_a_first_login_without_tls_encrypts_the_password)
 {
     world_sql(kit.bank[1], "CREATE USER guest IDENTIFIED BY 'sesame'");
     setenv("MYSQL_PWD", "sesame", 1);
+    assert_refused_as("guest", kit.bank[1], "mysql", "ssl=on dbname=information_schema", "but the server ");
+    world_sql(kit.bank[1], "FLUSH PRIVILEGES"); /* makes the next login a first one again */
     assert_refused_as("guest", kit.bank[1], "mysql", "", "to database 'bank'");
     unsetenv("MYSQL_PWD");
 }

@@ -290,6 +290,8 @@ TEST(test_mistakes_with_grants)
                  "already exists");
     assert_admin(WORLD_ARGS("key", "list"), DONE, "STATEMENTS|bank_a,jobs");
     assert_true(audited("act=key_add|resources=broker|statements=jobs") > 0);
+    assert_admin(WORLD_ARGS("key", "grant", "both", "payrol"), DONE,
+                 "no such resource yet: bank_a,jobs,payrol");
     assert_admin(WORLD_ARGS("key", "withdraw", "both", "bnak_a"), REFUSED, "no grant for bnak_a");
     assert_admin(WORLD_ARGS("key", "withdraw", "client", "bank_a"), REFUSED, "Withdraw '*'");
     assert_admin(WORLD_ARGS("key", "grant", "both", "a b"), REFUSED, "not a valid resource name");

@@ -270,7 +270,7 @@ TEST(test_statements_belong_to_the_name)
     kit_key(&k, 1, "shop", 0, NULL);
     kit_key(&k, 4, "shop", 0, NULL);
     kit_key(&k, 5, "shop", ROLE_CLIENT, "");
-    assert_string_equal(kit_known(&k, 5)->statements.allowed, ""); /* revoked keys bequeath nothing */
+    assert_string_equal(change(&k, 5, GRANT_OFFER, "a,c"), "c"); /* revoked keys leave only their withdrawals */
     kit_release(&k);
 }
 
@@ -290,6 +290,8 @@ TEST(test_an_offer_does_not_undo_a_withdrawal)
     assert_string_equal(change(&k, 1, GRANT_WITHDRAW, "a"), "*");
     assert_string_equal(change(&k, 1, GRANT_WITHDRAW, "*"), "");
     assert_string_equal(change(&k, 1, GRANT_OFFER, "d"), "");
+    assert_string_equal(change(&k, 1, GRANT_ADD, "d"), "d");
+    assert_string_equal(change(&k, 1, GRANT_WITHDRAW, "d,typo"), "d");
     kit_release(&k);
 }
 
