@@ -12,8 +12,10 @@
  * takes that wish back. */
 #include "participant/mariadb/tls.h"
 
+#include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <openssl/ssl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -23,6 +25,8 @@
 #define SKIPS_VERIFICATION "assent_skips_verification"
 
 static bool is_observing;
+/* This thread's login verifies nothing. Each login has a thread of its own. */
+static _Thread_local bool needs_no_authorities;
 
 /* The library exports this for its trace plugins, but has no header for it. The reference is weak: with a
  * library that lacks it, the agent still links and starts. It then uses TLS only if the settings require it,
@@ -33,6 +37,20 @@ __attribute__((weak)) int ma_pvio_register_callback(my_bool adds,
 
 /* OpenSSL's function. The reference is weak, because the library may be built with GnuTLS instead. */
 __attribute__((weak)) void ERR_clear_error(void);
+
+/* Stands in front of OpenSSL's function. Without ssl-ca, Connector/C calls it at each login, under a global
+ * mutex, and keeps the parsed authorities until the connection closes. No option prevents that in version 3.3,
+ * where any file or folder of authorities switches verification on. libpq calls it too, on other threads. A
+ * connection without authorities trusts nobody, so a wrong skip could only refuse a server. */
+__attribute__((visibility("default"))) int SSL_CTX_set_default_verify_paths(SSL_CTX *context)
+{
+    int (*load)(SSL_CTX *);
+
+    if (needs_no_authorities)
+        return 1;
+    *(void **)&load = dlsym(RTLD_NEXT, __func__);
+    return load != NULL ? load(context) : 0;
+}
 
 static void tls_observe(int is_write, MYSQL *my, const unsigned char *bytes, size_t size)
 {
@@ -75,6 +93,7 @@ void rm_mariadb_tls_apply(MYSQL *my, const struct rm_mariadb_settings *s)
     /* Both are set without TLS too, because Connector/C 3.4 has them on by default. */
     mysql_options(my, MYSQL_OPT_SSL_ENFORCE, &tries_tls);
     mysql_options(my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &tls);
+    needs_no_authorities = !rm_mariadb_tls_verifies(s);
     if (!tries_tls || rm_mariadb_tls_verifies(s))
         return;
     mysql_optionsv(my, MARIADB_OPT_USERDATA, SKIPS_VERIFICATION, my);

@@ -10,7 +10,8 @@
 void rm_mariadb_tls_init(void);
 /* Whether the server's certificate and host name are verified. */
 bool rm_mariadb_tls_verifies(const struct rm_mariadb_settings *s);
-/* Call it before connecting. If the settings require TLS, nothing is sent to a server that lacks it. */
+/* Call it before connecting, on the login's own thread. If the settings require TLS, nothing is sent to a
+ * server that lacks it. */
 void rm_mariadb_tls_apply(MYSQL *my, const struct rm_mariadb_settings *s);
 /* Call it after the login. Makes the socket of a TLS connection non-blocking. The library leaves it blocking,
  * so OpenSSL would stop the whole loop until the server answers. */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/inotify.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -379,6 +380,27 @@ TEST(test_mariadb_verifies_with_the_systems_authorities)
     assert_refused(maria_plain, "localhost", "ssl-verify=on", "the server does not support", "switch TLS on");
     assert_refused(maria, "localhost", "ssl=on ssl-verify=on", "certificate", "ssl-ca");
     restart_agent("SSL_CERT_FILE", file("right", "crt"));
+    assert_accepted(maria, "localhost", "ssl-verify=on");
+    restart_agent("HOME", world_dir(kit.world));
+}
+
+/* Parsing the system's authorities costs far more than the rest of a login. */
+TEST(test_mariadb_reads_authorities_only_to_verify)
+{
+    int watcher = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+    struct inotify_event event;
+
+    alter(pg, "localhost", "sslmode=require"); /* an earlier test gave it the watched file */
+    alter(maria, "localhost", "");
+    restart_agent("SSL_CERT_FILE", file("right", "crt"));
+    assert_true(inotify_add_watch(watcher, file("right", "crt"), IN_OPEN) >= 0);
+    assert_accepted(maria, "localhost", "");
+    assert_accepted(maria, "localhost", "ssl=on");
+    assert_int_equal(read(watcher, &event, sizeof event), -1);
+    close(watcher);
+    /* The same agent still finds them for a resource that verifies. */
+    if (PQlibVersion() >= 160000)
+        assert_accepted(pg, "localhost", "sslrootcert=system");
     assert_accepted(maria, "localhost", "ssl-verify=on");
     restart_agent("HOME", world_dir(kit.world));
 }
