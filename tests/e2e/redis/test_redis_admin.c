@@ -151,7 +151,7 @@ TEST(test_missing_rights)
     world_redis_do(kit.redis, "ACL SETUSER default -xinfo");
     AWAIT_ADMIN(3, "lacks +xinfo|stream, so the agent's scripts", "doctor");
     world_redis_do(kit.redis, "ACL SETUSER default -eval");
-    AWAIT_ADMIN(3, "run txadmin setup for this resource", "resource", "test", "jobs");
+    AWAIT_ADMIN(3, "run txadmin setup --regrant for this resource", "resource", "test", "jobs");
 }
 
 TEST(test_the_acl_rules_of_the_manual_suffice)
