@@ -48,3 +48,25 @@ int kind_normalize_settings(const char *kind, const char *text, char **out, stru
     pairs_release(&p);
     return rc == TX_OK && *out == NULL ? err_set(e, TX_ENOMEM, "out of memory") : rc;
 }
+
+static bool have_same_value(const struct pairs *a, const struct pairs *b, const char *keyword)
+{
+    const char *value = pairs_find(a, keyword);
+
+    return value != NULL ? pairs_has(b, keyword, value) : pairs_find(b, keyword) == NULL;
+}
+
+bool kind_shares_user(const char *kind, const char *text, const char *other_text)
+{
+    static const char *const keywords[] = {"host", "hostaddr", "port", "unix_socket", "service", "user"};
+    struct pairs a, b = {0};
+    struct tx_error e;
+    bool shares = kind_parse_settings(kind, text, &a, &e) == TX_OK &&
+                  kind_parse_settings(kind, other_text, &b, &e) == TX_OK && !have_same_value(&a, &b, "dbname");
+
+    for (size_t i = 0; shares && i < sizeof keywords / sizeof *keywords; i++)
+        shares = have_same_value(&a, &b, keywords[i]);
+    pairs_release(&a);
+    pairs_release(&b);
+    return shares;
+}

@@ -35,7 +35,8 @@ _assent_wanted_record: |
   {%   set _assent_database = assent_databases[_assent_key] %}
   resource.{{ _assent_key }} {{ [
       _assent_database.kind, _assent_database.settings, _assent_database.password | default(''),
-      assent_applications | default([]) | sort, _assent_agent_settings['resource.' ~ _assent_key] | default(''),
+      _assent_database.applications | default(assent_applications | default([])) | sort,
+      _assent_agent_settings['resource.' ~ _assent_key] | default(''),
       _assent_checksums['/etc/assent/db-' ~ _assent_key ~ '.password'] | default(''),
   ] | map('string') | list | to_json | hash('sha256') }}
   {% endfor %}
@@ -122,11 +123,12 @@ _assent_may_change: "{{ not ansible_check_mode and _assent_failures | length == 
 # Setup's options for the database _assent_name
 _assent_named_entry: "{{ _assent_databases[_assent_name] }}"
 _assent_entry_admin_password: "{{ assent_databases[_assent_name].admin_password | default('') | string }}"
+_assent_entry_applications: "{{ _assent_named_entry.applications | default(assent_applications | default([])) }}"
 _assent_entry_arguments: >-
   {{ ['--database', _assent_name ~ ' ' ~ _assent_named_entry.kind ~ ' ' ~ _assent_named_entry.settings | trim
                     ~ (' password_file=/etc/assent/db-' ~ _assent_name ~ '.password'
                        if 'password' in _assent_named_entry else '')]
-     + (['--applications', assent_applications | join(',')] if assent_applications | default([]) else [])
+     + (['--applications', _assent_entry_applications | join(',')] if _assent_entry_applications else [])
      + (['--admin', _assent_named_entry.admin] if 'admin' in _assent_named_entry else []) }}
 # Status 3 means that doctor has findings. They are normal while the other machines lack the change.
 _assent_setup_has_failed: "{{ _assent_setup.rc | default(1) not in [0, 3] }}"

@@ -102,6 +102,15 @@ int agent_auth_check_grant(const struct agent_auth *c, const uint8_t key[KEY_SIZ
                    k->name, resource, k->name, resource);
 }
 
+const char *agent_auth_find_narrow(const struct agent_auth *c, const char *granted, const char *other)
+{
+    for (const struct client_key *k = c->table; k != NULL; k = k->hh.next) {
+        if (grant_has(k->statements, granted) && !grant_has(k->statements, other))
+            return k->name;
+    }
+    return NULL;
+}
+
 void agent_auth_release(struct agent_auth *c)
 {
     auth_free_table(&c->table);

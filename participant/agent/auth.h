@@ -31,6 +31,8 @@ const char *agent_auth_client_name(const struct agent_auth *c, const uint8_t key
 /* Returns TX_EDENIED, with the remedy, unless this known key may send statements to the resource. */
 int agent_auth_check_grant(const struct agent_auth *c, const uint8_t key[KEY_SIZE], const char *resource,
                            struct tx_error *e);
+/* Returns the name of a client that may send statements to `granted` but not to `other`, or NULL. */
+const char *agent_auth_find_narrow(const struct agent_auth *c, const char *granted, const char *other);
 void agent_auth_release(struct agent_auth *c);
 
 /* Something that the agent refused a client. */

@@ -94,6 +94,41 @@ static void inspect_add_invalid_gids(struct agent *a, const char *name, cJSON *o
     rm_report_finding(o, "warning", "strange names", text, remedy);
 }
 
+/* Returns a client whose statements in `r` reach `other` without a grant, or NULL. */
+static const char *find_trespasser(const struct agent *a, const struct resource *r,
+                                   const struct resource *other)
+{
+    const char *client = agent_auth_find_narrow(&a->clients, r->name, other->name);
+
+    if (client == NULL || other->rm == NULL || other->ops != r->ops)
+        return NULL;
+    return a->options.shares_user(r->ops->kind, r->config.settings, other->config.settings) ? client : NULL;
+}
+
+/* Adds a warning if the resource's database user defeats a client's grant. */
+static void inspect_add_shared_user(const struct agent *a, const struct resource *r, cJSON *o)
+{
+    const struct allowlist *allowlist = a->options.allowlist;
+    char text[3 * NAME_LIMIT + 96];
+
+    if (r == NULL || r->rm == NULL || a->options.shares_user == NULL ||
+        (allowlist != NULL && allowlist->restricted))
+        return;
+    for (const struct resource *other = a->resources; other < a->resources + a->n_resources; other++) {
+        const char *client = find_trespasser(a, r, other);
+
+        if (client == NULL)
+            continue;
+        snprintf(text, sizeof text,
+                 "the key %s has no grant for %s, but reaches it, because the agent has one user for both",
+                 client, other->name);
+        rm_report_finding(
+            o, "warning", "shared user", text,
+            "give each database its own user; see docs/operations/keys.md#several-databases-on-one-server");
+        return;
+    }
+}
+
 static void inspect_add_tls(const struct agent *a, cJSON *o)
 {
     struct tls_config *tls = agent_get_tls(a);
@@ -120,6 +155,7 @@ static void inspect_done(void *arg, const char *json, const char *error)
         cJSON_AddStringToObject(o, ANSWER_TARGET, q->target);
     if (q->diagnose) {
         inspect_add_invalid_gids(q->agent, q->resource, o);
+        inspect_add_shared_user(q->agent, r, o);
         inspect_add_tls(q->agent, o);
     }
     if (r != NULL && r->gate != NULL && r->gate->standing == STANDING_OTHER && json_member(o, "checks") != NULL)

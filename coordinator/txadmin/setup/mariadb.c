@@ -1,6 +1,5 @@
 /* mariadb: reads the settings of a MariaDB or MySQL server as the agent will, and runs a client on
  * exactly that server. */
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -15,9 +14,6 @@
 /* These open an SQL comment whose text only the one server executes. */
 #define ONLY_MARIADB "/*M!"
 #define ONLY_MYSQL "/*!80000"
-
-/* The preamble prints this line before it fails, if MariaDB takes only the password itself. */
-#define HASH_REFUSED "assent_hash_refused"
 
 enum { USUAL_PORT = 3306 };
 
@@ -57,14 +53,30 @@ static void put_applications(FILE *f, const struct setup *s)
     }
 }
 
+/* Changes @name if that user has rights in other databases, and none in @databases. The error is raised as by
+ * FAIL_IF(). */
+static void put_own_user(FILE *f, const char *own_user)
+{
+    fputs("SELECT COALESCE(NOT MAX(CAST(@databases AS BINARY) LIKE CAST(db AS BINARY)), FALSE) INTO @is_taken\n"
+          "FROM mysql.db WHERE CAST(user AS BINARY) = @name AND db NOT IN ('assent', 'performance_schema');\n",
+          f);
+    if (own_user != NULL)
+        setup_put_quoted(f, "SET @name = IF(@is_taken, ", own_user,
+                         ", @name);\nSELECT '" SETUP_OWN_USER "' FROM DUAL WHERE @is_taken;\n");
+    else
+        fputs("SET sql_mode = IF(@is_taken, '" SETUP_USER_IS_TAKEN "', @@sql_mode);\n", f);
+}
+
 /* Sets @agent. On a remote server, an existing account for other machines serves, because a new one for all
  * hosts would undo the administrator's restriction. */
-static void put_agent(FILE *f, const struct setup_database *d)
+static void put_agent(FILE *f, const struct setup_database *d, const char *own_user)
 {
     char value[SETUP_TEXT_SIZE];
     const char *host;
 
     setup_put_quoted(f, "SET @name = ", setup_database_value(d, "user", SETUP_AGENT_ROLE, value), ";\n");
+    if (setup_lacks_user(d) && setup_database_value(d, "dbname", NULL, value) != NULL)
+        put_own_user(f, own_user);
     host = setup_database_value(d, "host", NULL, value);
     if (host == NULL)
         fputs("SET @host = 'localhost';\n", f);
@@ -88,6 +100,7 @@ struct preamble {
     const struct mariadb_dialect *other; /* the server that the script is not meant for */
     const char *only_other;              /* opens a comment that only that server executes */
     const char *sql_mode; /* with it, backslashes are escape characters, and a GRANT to an unknown user fails */
+    size_t name_limit;    /* characters of a user's name */
 };
 
 /* Returns whether an earlier run has given the agent this database, with the same server and user. */
@@ -115,7 +128,7 @@ static void put_variables(FILE *f, const struct preamble *p, const struct setup 
             p->sql_mode);
     setup_put_quoted(f, "SET @databases = ", setup_database_value(d, "dbname", "", value), ";\n");
     put_applications(f, s);
-    put_agent(f, d);
+    put_agent(f, d, setup_name_own_user(s, d, p->name_limit, value));
     /* The script cannot tell a new database from one in which the administrator has revoked every right. */
     fprintf(f, "SET @databases_are_known = %d;\n", was_prepared(s, d));
     fprintf(f, "SET @new_installation = '%s', @regrant = '%s';\n", s->has_witnesses ? "on" : "off",
@@ -127,7 +140,7 @@ static void put_variables(FILE *f, const struct preamble *p, const struct setup 
 static void put_mariadb_user(FILE *f, const struct setup *s, const struct setup_database *d, const char *clause,
                              const char *secret)
 {
-    static const struct preamble p = {&dialect_mysql, ONLY_MYSQL, "NO_AUTO_CREATE_USER"};
+    static const struct preamble p = {&dialect_mysql, ONLY_MYSQL, "NO_AUTO_CREATE_USER", 80};
 
     put_variables(f, &p, s, d);
     setup_put_quoted(f, "SET @secret = ", secret, ";\n");
@@ -139,7 +152,7 @@ static void put_mariadb_user(FILE *f, const struct setup *s, const struct setup_
             "        'accepts into mariadb.pass in the node''s directory, or into your own passfile';\n"
             "    DECLARE EXIT HANDLER FOR 1290 BEGIN\n"
             "        IF CONCAT(@@read_only) NOT IN ('0', 'OFF') THEN RESIGNAL; END IF;\n"
-            "        SELECT '" HASH_REFUSED "';\n"
+            "        SELECT '" SETUP_HASH_REFUSED "';\n"
             "        SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server validates passwords, so it takes "
             "no hash%s';\n"
             "    END;\n"
@@ -172,7 +185,7 @@ static void put_mariadb_password(FILE *f, const struct setup *s, const struct se
  * of a proxy. */
 static void put_mysql_hash(FILE *f, const struct setup *s, const struct setup_database *d, const char *password)
 {
-    static const struct preamble p = {&dialect_mariadb, ONLY_MARIADB, ""};
+    static const struct preamble p = {&dialect_mariadb, ONLY_MARIADB, "", 32};
     char hash[MARIADB_HASH_SIZE];
 
     put_variables(f, &p, s, d);
@@ -320,30 +333,8 @@ static void pass_connection(struct client_options *c, const struct setup_databas
     }
 }
 
-/* Passes the client's output on. TX_EDENIED: the server has refused the hash. */
-static int run_and_watch(const struct setup *s, const struct client_options *c, FILE *script,
-                         struct tx_error *e)
-{
-    FILE *output = tmpfile();
-    char line[SETUP_TEXT_SIZE];
-    int rc;
-
-    if (output == NULL)
-        return err_set(e, TX_EIO, "cannot create a temporary file: %s", strerror(errno));
-    rc = setup_run_into(output, c->argv, script, e);
-    rewind(output);
-    while (fgets(line, sizeof line, output) != NULL) {
-        if (strcmp(line, HASH_REFUSED "\n") == 0)
-            rc = err_set(e, TX_EDENIED, "the server refuses to create the agent's user");
-        else
-            fputs(line, s->progress);
-    }
-    fclose(output);
-    return rc;
-}
-
-static int run_client(const struct setup *s, const struct setup_database *d,
-                      const struct rm_mariadb_settings *m, FILE *script, struct tx_error *e)
+static int run_client(const struct setup *s, struct setup_database *d, const struct rm_mariadb_settings *m,
+                      FILE *script, struct tx_error *e)
 {
     struct client_options c = {.argv = {NULL, "--no-defaults", "-N", "--comments", "--connect-timeout=30"},
                                .n = 5};
@@ -374,13 +365,13 @@ static int run_client(const struct setup *s, const struct setup_database *d,
         c.argv[c.n++] = "--password";
     else if (!has_password && *c.password != '\0' && setenv("MYSQL_PWD", c.password, 1) != 0)
         return err_set(e, TX_ENOMEM, "out of memory");
-    rc = run_and_watch(s, &c, script, e);
+    rc = setup_run_client(s, d, c.argv, script, e);
     if (!has_password)
         unsetenv("MYSQL_PWD");
     return rc;
 }
 
-static int run_sql(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e)
+static int run_sql(const struct setup *s, struct setup_database *d, FILE *script, struct tx_error *e)
 {
     struct rm_mariadb_settings m;
     int rc = rm_mariadb_settings_parse(&m, d->resolved, e);
@@ -474,7 +465,7 @@ static int check_replicas(const struct setup *s, const struct setup_database *d,
     return risk != NULL ? err_set(e, TX_EREFUSED, "%s: %s; %s", d->name, risk->problem, risk->remedy) : rc;
 }
 
-static int prepare_mariadb(const struct setup *s, const struct setup_database *d, struct tx_error *e)
+static int prepare_mariadb(const struct setup *s, struct setup_database *d, struct tx_error *e)
 {
     int rc = setup_run_script(s, d, &(struct setup_script){"mariadb", put_mariadb_hash, run_sql}, e);
 
@@ -485,7 +476,7 @@ static int prepare_mariadb(const struct setup *s, const struct setup_database *d
     return rc == TX_OK ? check_replicas(s, d, &dialect_mariadb, e) : rc;
 }
 
-static int prepare_mysql(const struct setup *s, const struct setup_database *d, struct tx_error *e)
+static int prepare_mysql(const struct setup *s, struct setup_database *d, struct tx_error *e)
 {
     int rc = setup_run_script(s, d, &(struct setup_script){"mysql", put_mysql_hash, run_sql}, e);
 

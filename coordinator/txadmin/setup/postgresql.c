@@ -15,6 +15,7 @@
 
 #define POSTGRESQL_SOCKETS "/var/run/postgresql" /* where Debian's servers have their sockets */
 
+enum { ROLE_NAME_LIMIT = 63 };
 enum { SCRAM_ROUNDS = 4096, SCRAM_SALT_SIZE = 16, SCRAM_KEY_SIZE = crypto_auth_hmacsha256_BYTES };
 
 /* Settings */
@@ -210,6 +211,34 @@ static void put_scram_secret(FILE *f, const char *password)
     put_base64(f, server, sizeof server, "'\n");
 }
 
+/* Sets is_taken if the role has rights only in other databases, and for other applications than ours. With the
+ * same ones, a second role would separate nothing. */
+static const char is_taken_sql[] =
+    "WITH agent AS (SELECT oid FROM pg_roles WHERE rolname = :'agent'),\n"
+    "     ours AS (SELECT oid FROM pg_roles\n"
+    "              WHERE rolname IN (SELECT trim(a) FROM unnest(string_to_array(:'applications', ',')) AS "
+    "a)),\n"
+    "     theirs AS (SELECT roleid AS oid FROM pg_auth_members WHERE member IN (TABLE agent))\n"
+    "SELECT coalesce(bool_and(datname <> current_database()), false) AND (\n"
+    "           EXISTS (TABLE ours EXCEPT TABLE theirs) OR\n"
+    "           EXISTS (SELECT oid FROM pg_roles JOIN theirs USING (oid) WHERE rolcanlogin EXCEPT TABLE "
+    "ours))\n"
+    "       AS is_taken\n"
+    "FROM pg_shdepend JOIN pg_database d ON d.oid = dbid WHERE deptype = 'a' AND refobjid IN (TABLE agent)\n"
+    "\\gset\n";
+
+static void put_own_role(FILE *f, const struct setup *s, const struct setup_database *d)
+{
+    char name[SETUP_TEXT_SIZE];
+
+    fprintf(f, "%s\\if :is_taken\n", is_taken_sql);
+    if (setup_name_own_user(s, d, ROLE_NAME_LIMIT, name) != NULL)
+        setup_put_quoted(f, "\\set agent ", name, "\n\\echo " SETUP_OWN_USER "\n");
+    else
+        fputs("DO $$ BEGIN RAISE '" SETUP_USER_IS_TAKEN "'; END $$;\n", f);
+    fputs("\\endif\n", f);
+}
+
 static void put_preamble(FILE *f, const struct setup *s, const struct setup_database *d, const char *password)
 {
     char value[SETUP_TEXT_SIZE];
@@ -217,6 +246,8 @@ static void put_preamble(FILE *f, const struct setup *s, const struct setup_data
     fputs("\\set ON_ERROR_STOP on\nSET search_path = pg_catalog, pg_temp;\n", f);
     setup_put_quoted(f, "\\set agent ", setup_database_value(d, "user", SETUP_AGENT_ROLE, value), "\n");
     setup_put_quoted(f, "\\set applications ", s->applications, "\n");
+    if (setup_lacks_user(d))
+        put_own_role(f, s, d);
     if (s->has_keepalive)
         fputs("\\set keepalive on\n", f);
     fprintf(f, "\\set regrant %s\n", s->options->regrant ? "on" : "off");
@@ -266,7 +297,7 @@ static const char listens_locally[] =
     " does not listen on localhost. To log in over TCP, add --admin USER';"
     " END IF; END$$";
 
-static int run_psql(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e)
+static int run_psql(const struct setup *s, struct setup_database *d, FILE *script, struct tx_error *e)
 {
     char conninfo[2 * sizeof d->resolved], path[PATH_MAX], host[SETUP_TEXT_SIZE], address[SETUP_TEXT_SIZE],
         port[SETUP_TEXT_SIZE], user[SETUP_TEXT_SIZE], dbname[SETUP_TEXT_SIZE];
@@ -294,15 +325,15 @@ static int run_psql(const struct setup *s, const struct setup_database *d, FILE 
     if (setup_close_text(f, sizeof conninfo, e) != TX_OK)
         return e->code;
     if (!by_socket)
-        return setup_run_program(s, (const char *const[]){"psql", "-XqAt", "-d", conninfo, NULL}, script, e);
-    return setup_run_program(s,
-                             (const char *const[]){"/sbin/runuser", "-u", "postgres", "--", "env", "--chdir=/",
-                                                   "psql", "-XqAt", "-d", conninfo, "-vON_ERROR_STOP=1", "-c",
-                                                   is_tcp ? listens_locally : ";", "-f-", NULL},
-                             script, e);
+        return setup_run_client(s, d, (const char *const[]){"psql", "-XqAt", "-d", conninfo, NULL}, script, e);
+    return setup_run_client(s, d,
+                            (const char *const[]){"/sbin/runuser", "-u", "postgres", "--", "env", "--chdir=/",
+                                                  "psql", "-XqAt", "-d", conninfo, "-vON_ERROR_STOP=1", "-c",
+                                                  is_tcp ? listens_locally : ";", "-f-", NULL},
+                            script, e);
 }
 
-static int prepare(const struct setup *s, const struct setup_database *d, struct tx_error *e)
+static int prepare(const struct setup *s, struct setup_database *d, struct tx_error *e)
 {
     return setup_run_script(s, d, &(struct setup_script){"psql", put_preamble, run_psql}, e);
 }

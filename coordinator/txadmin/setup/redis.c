@@ -376,7 +376,7 @@ static int print_commands(const struct setup *s, const struct setup_database *d,
     return TX_OK;
 }
 
-static int prepare(const struct setup *s, const struct setup_database *d, struct tx_error *e)
+static int prepare(const struct setup *s, struct setup_database *d, struct tx_error *e)
 {
     char created[PASSWORD_SIZE];
     const char *password = *d->password != '\0' ? d->password : created;

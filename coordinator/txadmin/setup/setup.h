@@ -96,8 +96,9 @@ struct setup_kind {
 
     /* Fills in the database's settings, resolved settings and password from the operator's text. */
     int (*read)(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e);
-    /* Creates the agent's user and whatever else the server needs, or prints the commands for that. */
-    int (*prepare)(const struct setup *s, const struct setup_database *d, struct tx_error *e);
+    /* Creates the agent's user and whatever else the server needs, or prints the commands for that. May add
+     * a user to the settings. */
+    int (*prepare)(const struct setup *s, struct setup_database *d, struct tx_error *e);
     /* Logs in as the agent with d->password. Returns false after any failure, not only a wrong password. */
     bool (*can_log_in)(const struct setup_database *d);
 };
@@ -150,6 +151,8 @@ const char *setup_find_pair(const char *pairs, const char *keyword, const char *
 /* The same for the settings with which the agent will connect. */
 const char *setup_database_value(const struct setup_database *d, const char *keyword, const char *otherwise,
                                  char out[SETUP_TEXT_SIZE]);
+/* Whether the operator has left the choice of the agent's user to setup. */
+bool setup_lacks_user(const struct setup_database *d);
 void setup_put_pair(FILE *f, const char *keyword, const char *value);
 /* Like setup_put_pair(), but makes a file's name absolute, because the agent has another working directory. */
 void setup_put_setting(FILE *f, const char *keyword, const char *value);
@@ -242,7 +245,7 @@ int setup_write_resource(const struct setup *s, const struct setup_database *d, 
 /* Makes the existing keys file say s->has_witnesses to later runs. Leaves it untouched if it already does. */
 int setup_record_witness(const struct setup *s, struct tx_error *e);
 /* Prepares the databases, and writes the keys and all settings. */
-int setup_create_node(const struct setup *s, struct tx_error *e);
+int setup_create_node(struct setup *s, struct tx_error *e);
 
 /* tls.c */
 
@@ -294,19 +297,35 @@ struct setup_greeting setup_read_greeting(const char *settings);
 
 /* sql.c: for the kinds that have a script sql/setup-KIND.sql */
 
+/* A preamble prints these lines. The first says that it has chosen the user from setup_name_own_user(). The
+ * second precedes its failure if the server takes only the password itself. */
+#define SETUP_OWN_USER "assent_own_user"
+#define SETUP_HASH_REFUSED "assent_hash_refused"
+/* A preamble's error if the database needs its own user, and setup_name_own_user() has none. Has no comma. */
+#define SETUP_USER_IS_TAKEN SETUP_AGENT_ROLE " serves other applications here. Add user=NAME to the settings"
+
 struct setup_script {
     const char *client; /* the program that the operator should use for printed SQL */
     /* Writes the SQL that sets the script's variables and creates the agent's user. An existing user keeps its
      * password, because another agent may be using it. */
     void (*put_preamble)(FILE *f, const struct setup *s, const struct setup_database *d, const char *password);
-    /* Runs the SQL as the administrator. */
-    int (*run)(const struct setup *s, const struct setup_database *d, FILE *sql, struct tx_error *e);
+    /* Runs the SQL as the administrator, with setup_run_client(). */
+    int (*run)(const struct setup *s, struct setup_database *d, FILE *sql, struct tx_error *e);
 };
 
 /* Finds a file of sql/. */
 int setup_find_script(const char *name, char out[PATH_MAX], struct tx_error *e);
 /* Runs the preamble and the script, or prints them. */
-int setup_run_script(const struct setup *s, const struct setup_database *d, const struct setup_script *script,
+int setup_run_script(const struct setup *s, struct setup_database *d, const struct setup_script *script,
+                     struct tx_error *e);
+/* Returns the user for a database on whose server the default one serves other applications. Their clients'
+ * statements would otherwise reach it. Returns NULL if the name would exceed `limit`, or if setup cannot learn
+ * the preamble's choice. */
+const char *setup_name_own_user(const struct setup *s, const struct setup_database *d, size_t limit,
+                                char out[SETUP_TEXT_SIZE]);
+/* Runs the database's client, passes its output on, and acts on the preamble's lines. TX_EDENIED: the server
+ * has refused the hash. */
+int setup_run_client(const struct setup *s, struct setup_database *d, const char *const *argv, FILE *sql,
                      struct tx_error *e);
 /* Writes `text` as setup_quote() does, between two other texts. */
 void setup_put_quoted(FILE *f, const char *before, const char *text, const char *after);

@@ -41,7 +41,59 @@ static int put_script(FILE *f, const struct setup *s, const struct setup_databas
     return has_failed ? err_set(e, TX_EIO, "cannot write the SQL for %s: %s", d->name, strerror(errno)) : TX_OK;
 }
 
-int setup_run_script(const struct setup *s, const struct setup_database *d, const struct setup_script *script,
+const char *setup_name_own_user(const struct setup *s, const struct setup_database *d, size_t limit,
+                                char out[SETUP_TEXT_SIZE])
+{
+    size_t n = (size_t)snprintf(out, SETUP_TEXT_SIZE, SETUP_AGENT_ROLE "_%s", d->name);
+
+    return n <= limit && !s->options->print_sql ? out : NULL;
+}
+
+static int append_user(char *settings, size_t size, const char *user, struct tx_error *e)
+{
+    size_t n = strlen(settings);
+
+    if ((size_t)snprintf(settings + n, size - n, " user=%s", user) >= size - n)
+        return err_set(e, TX_EINVAL, "the settings are too long");
+    return TX_OK;
+}
+
+static int take_own_user(const struct setup *s, struct setup_database *d, struct tx_error *e)
+{
+    char user[SETUP_TEXT_SIZE];
+
+    setup_name_own_user(s, d, sizeof user, user);
+    fprintf(s->progress, "%s gets the user %s, because " SETUP_AGENT_ROLE " serves other applications there\n",
+            d->name, user);
+    if (append_user(d->settings, sizeof d->settings, user, e) != TX_OK)
+        return TX_EINVAL;
+    return append_user(d->resolved, sizeof d->resolved, user, e);
+}
+
+int setup_run_client(const struct setup *s, struct setup_database *d, const char *const *argv, FILE *sql,
+                     struct tx_error *e)
+{
+    FILE *output = tmpfile();
+    char line[SETUP_TEXT_SIZE];
+    int rc;
+
+    if (output == NULL)
+        return err_set(e, TX_EIO, "cannot create a temporary file: %s", strerror(errno));
+    rc = setup_run_into(output, argv, sql, e);
+    rewind(output);
+    while (fgets(line, sizeof line, output) != NULL) {
+        if (strcmp(line, SETUP_HASH_REFUSED "\n") == 0)
+            rc = err_set(e, TX_EDENIED, "the server refuses to create the agent's user");
+        else if (strcmp(line, SETUP_OWN_USER "\n") != 0)
+            fputs(line, s->progress);
+        else if (take_own_user(s, d, e) != TX_OK)
+            rc = TX_EINVAL;
+    }
+    fclose(output);
+    return rc;
+}
+
+int setup_run_script(const struct setup *s, struct setup_database *d, const struct setup_script *script,
                      struct tx_error *e)
 {
     struct tx_error cause;

@@ -24,7 +24,7 @@
       {%-   set _assent_entry = assent_databases[_assent_key] if assent_databases[_assent_key] is mapping else {} -%}
       {%-   set _assent_fields = {} -%}
       {%-   for _assent_field, _assent_value in (_assent_entry | to_json | from_json).items() -%}
-      {%-     set _assent_is_open = _assent_field in ['kind', 'settings', 'admin', 'state', 'drain'] -%}
+      {%-     set _assent_is_open = _assent_field in ['kind', 'settings', 'applications', 'admin', 'state', 'drain'] -%}
       {%-     set _assent_unused = _assent_fields.update(
                 {_assent_field: _assent_value if _assent_is_open else _assent_value | type_debug}) -%}
       {%-   endfor -%}
@@ -58,8 +58,10 @@
     that:
       - _assent_item is string and _assent_item is match('[-._A-Za-z0-9]+$')
       - >-
-        _assent_database | reject('in', ['kind', 'settings', 'password', 'admin', 'admin_password', 'state', 'drain'])
-        | list == []
+        _assent_database | reject('in', ['kind', 'settings', 'applications', 'password', 'admin', 'admin_password',
+                                         'state', 'drain']) | list == []
+      - _assent_database.applications | default(['app']) | type_debug == 'list'
+      - _assent_database.applications | default(['app']) | length > 0
       - _assent_database.drain | default(true) is boolean
       - _assent_database.state | default('present') in ['present', 'absent']
       - _assent_item in _assent_absent or _assent_database.kind | default('') in _assent_clients
@@ -68,7 +70,8 @@
       - _assent_database.admin_password | default('str') == 'str'
     fail_msg: >-
       The database {{ _assent_item }} needs "kind" ({{ _assent_clients | join(', ') }}) and "settings", or "state:
-      absent". It may also have "password", "admin" and "admin_password". Put each password in quotes.
+      absent". It may also have a list of "applications", and "password", "admin" and "admin_password". Put each
+      password in quotes.
     quiet: true
   vars:
     _assent_database: "{{ _assent_databases[_assent_item] }}"
@@ -89,7 +92,7 @@
     that: assent_applications | default([], true) != []
     fail_msg: Name the database users of your applications in assent_applications, as in [app, billing].
     quiet: true
-  when: _assent_present_sql != []
+  when: _assent_present_sql | map('extract', _assent_databases) | rejectattr('applications', 'defined') | list != []
   run_once: true
 
 - name: Check the token

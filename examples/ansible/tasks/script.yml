@@ -7,7 +7,6 @@
     _assent_arguments: "{{ _assent_entry_arguments + ['--witness=off'] }}"
     _assent_final_arguments: "{{ ['--witness=on'] if _assent_has_witness else [] }}"
     _assent_admin_password: "{{ _assent_entry_admin_password | string }}"
-    _assent_renewed: ["{{ _assent_name }}"]
     _assent_may_fail: true
 
 - name: Name the step that remains

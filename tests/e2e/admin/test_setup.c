@@ -294,6 +294,67 @@ TEST(test_a_database_without_any_right_stays_closed)
     assert_int_equal(world_sql_number(kit.bank[1], rights), 1);
 }
 
+#define WITH_APP "eval \"$(grep '^  export' said)\"; app() { txadmin --identity \"$node/app.key\" \"$@\"; };"
+
+static void remove_resources(const char *names)
+{
+    char command[512];
+
+    snprintf(command, sizeof command,
+             WITH_APP "for r in %s; do txadmin resource drain $r; txadmin key withdraw app $r;"
+                      "sed -i \"/^resource.$r /d\" \"$node/txagentd.conf\"; setup || :; txadmin resource "
+                      "remove $r --yes; done",
+             names);
+    assert_command(command, 0, "");
+}
+
+#define ADD_PAYROLL                                                                           \
+    "setup --applications hr --database \"pay_a postgresql ${A/=bank/=payroll}\" --database " \
+    "\"pay_b $K ${B/=bank/=payroll}\""
+
+/* bank_a and bank_b have other applications, whose statements run as assent_agent. */
+TEST(test_another_application_on_a_server_gets_its_own_user)
+{
+    world_sql(kit.bank[0], "CREATE ROLE hr LOGIN");
+    world_sql(kit.bank[0], "CREATE DATABASE payroll OWNER hr");
+    world_sql(kit.bank[1], "CREATE USER hr@'127.0.0.1' IDENTIFIED BY 'x'; CREATE DATABASE payroll;"
+                           "CREATE TABLE payroll.salary (amount int)");
+    assert_command(ADD_PAYROLL, 0, "pay_b gets the user assent_agent_pay_b");
+    assert_command(WITH_APP
+                   "app exec --on pay_a --role hr -c 'SELECT 1'; app exec --on pay_b -c 'DELETE FROM salary'",
+                   0, "ommitted");
+    assert_command(WITH_APP "app exec --on bank_a --role hr -c 'SELECT 1'", 1, "hr");
+    assert_command(WITH_APP "app exec --on bank_b -c 'DELETE FROM payroll.salary'", 1, "denied");
+    /* The playbook writes a database's line anew. */
+    assert_command("sed -i '/^resource.pay_/d' \"$node/txagentd.conf\"; " ADD_PAYROLL "; anew \"bank_b $K $B\";"
+                   "grep -o 'user=assent_agent[a-z_]*' \"$node/txagentd.conf\" | sort | xargs",
+                   0, "user=assent_agent user=assent_agent user=assent_agent_pay_a user=assent_agent_pay_b");
+    remove_resources("pay_a pay_b");
+}
+
+TEST(test_printed_sql_does_not_share_a_user_unasked)
+{
+    assert_command("node=$PWD/printed; setup --applications hr --database \"p postgresql ${A/=bank/=payroll}\" "
+                   "--print-sql >p.sql;"
+                   "psql -X \"${A/=bank/=payroll} user=postgres\" -f p.sql",
+                   3, "Add user=");
+    assert_command(
+        "node=$PWD/printed; setup --applications hr --database \"m $K ${B/=bank/=payroll}\" --print-sql >m.sql;"
+        "$K --no-defaults -h 127.0.0.1 -P $b -u root <m.sql",
+        1, "Add user=");
+}
+
+TEST(test_doctor_names_a_key_that_reaches_beyond_its_grant)
+{
+    assert_command(WITH_APP
+                   "setup --applications hr --database \"both $K ${B/=bank/=payroll} user=assent_agent\";"
+                   "txadmin key add shop client $(txadmin keygen shop.key) bank_b;"
+                   "for i in {1..50}; do txadmin doctor | grep 'key shop' && break; sleep 0.1; done",
+                   0, "the key shop has no grant for both, but reaches it");
+    remove_resources("both");
+    world_sql(kit.bank[1], "REVOKE ALL ON payroll.* FROM assent_agent@'127.0.0.1'");
+}
+
 /* The printed SQL is meant for a server on another machine. */
 TEST(test_an_account_for_some_hosts_gets_no_twin_for_all)
 {
@@ -312,8 +373,6 @@ TEST(test_the_application_commits)
     assert_int_equal(world_sql_number(kit.bank[0], "SELECT balance FROM accounts"), 990);
     assert_int_equal(world_sql_number(kit.bank[1], "SELECT balance FROM accounts"), 1010);
 }
-
-#define WITH_APP "eval \"$(grep '^  export' said)\"; app() { txadmin --identity \"$node/app.key\" \"$@\"; };"
 
 TEST(test_the_applications_key_gets_each_database_once)
 {
@@ -382,7 +441,8 @@ TEST(test_printed_sql_works_and_quotes_names)
     world_sql(kit.bank[1], "CREATE USER 'o''b\\\\n `x`;'@'127.0.0.1'");
     assert_command(
         "roles=\"app, o'b\\n \\`x\\`;\";"
-        "setup --print-sql --database \"shop postgresql $A dbname=shop\" --applications \"$roles\" >a.sql;"
+        "setup --print-sql --database \"shop postgresql $A dbname=shop user=assent_agent\" --applications "
+        "\"$roles\" >a.sql;"
         "setup --print-sql --database \"bank_b $K $B\" --applications \"$roles\" >b.sql;"
         "psql -Xq \"$A dbname=shop user=postgres\" <a.sql; $K --no-defaults -h 127.0.0.1 -P $5 -u root "
         "<b.sql",
