@@ -120,7 +120,7 @@ BEGIN NOT ATOMIC
     FOR a IN accounts DO
         SET is_agents = (a.User, a.Host) <=> (agent_user, agent_host) OR a.is_prepared AND (
             a.User = COALESCE(agent_user, CAST(SUBSTRING_INDEX(name, '@', 1) AS BINARY))
-            OR (a.User, a.Host) = ('assent_agent', 'localhost'));
+            OR (a.User, a.Host) = ('assent_agent', 'localhost') AND LOCATE('assent_agent_', name) <> 1);
         IF a.is_open AND is_agents AND is_agent_safe AND NOT EXISTS (
             SELECT 1
             FROM (SELECT CAST(USER AS BINARY) AS who, CAST(REGEXP_REPLACE(HOST, ':[0-9]+$', '') AS BINARY) AS origin
@@ -197,7 +197,7 @@ BEGIN NOT ATOMIC
         END;
     END IF;
     -- This comes last, so that a refusal stops nothing else. DDL cannot be rolled back, so the handler drops a new table.
-    IF @assent_witness THEN
+    IF @assent_witness OR (@assent_had_witness AND grants_all) THEN
         BEGIN
             DECLARE EXIT HANDLER FOR SQLEXCEPTION
             BEGIN

@@ -191,7 +191,7 @@ BEGIN
         CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT ON assent.receipt TO ', applications));
     END IF;
     -- This comes last, so that a refusal stops nothing else. DDL cannot be rolled back, so the handler drops a new table.
-    IF @assent_witness THEN
+    IF @assent_witness OR (@assent_had_witness AND grants_all) THEN
         BEGIN
             DECLARE EXIT HANDLER FOR SQLEXCEPTION
             BEGIN

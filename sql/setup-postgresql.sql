@@ -9,7 +9,7 @@
 -- explains what each of them means for you.
 --
 -- Variables:
---   agent         name of the agent's role                              [assent_agent]
+--   agent         name of the agent's role     [this database's assent_agent_NAME, or else assent_agent]
 --   applications  roles that prepare transactions, separated by commas  [none]
 --   regrant       on: grants the optional rights again, also those that you have revoked. Otherwise the agent gets
 --                 pg_read_all_stats, pg_signal_backend and pg_use_reserved_connections only with its first database
@@ -32,10 +32,6 @@
 -- role by another method in pg_hba.conf (peer, cert, scram-sha-256).
 
 \set ON_ERROR_STOP on
-\if :{?agent}
-\else
-    \set agent assent_agent
-\endif
 \if :{?applications}
 \else
     \set applications ''
@@ -56,6 +52,15 @@ SELECT pg_catalog.current_setting('search_path') AS assent_search_path
 SET search_path = pg_catalog, pg_temp;
 SET client_min_messages = warning;
 SET exit_on_error = off;
+
+-- Prefers the role that txadmin setup has given this database, so that assent_agent does not get its rights too.
+\if :{?agent}
+\else
+    SELECT coalesce(max(rolname), 'assent_agent') AS agent
+    FROM pg_roles r JOIN pg_shdepend ON refobjid = r.oid JOIN pg_database d ON d.oid = dbid
+    WHERE starts_with(rolname, 'assent_agent_') AND deptype = 'a' AND datname = current_database()
+    \gset
+\endif
 
 SELECT current_setting('server_version_num')::int >= 160000 AS membership_options,
        current_setting('is_superuser') AS superuser,

@@ -31,7 +31,7 @@ assent:
       bank_b:
         kind: mariadb
         settings: host=db2 dbname=stock
-        # applications: [stock] # replaces assent_applications here, and so keeps those out of this database
+        # applications: [stock] # replaces assent_applications for this database
         admin: dba # optional; the default is postgres, root, or the default user of Redis
         admin_password: "{{ vault_dba_password }}"
         # The agent's password. Without it, setup creates one. Databases on one server need the same one.

@@ -24,14 +24,6 @@ const char *setup_database_value(const struct setup_database *d, const char *key
     return setup_find_pair(d->resolved, keyword, otherwise, out);
 }
 
-bool setup_lacks_user(const struct setup_database *d)
-{
-    char value[SETUP_TEXT_SIZE];
-
-    return setup_find_pair(d->settings, "user", NULL, value) == NULL &&
-           strcmp(setup_database_value(d, "user", SETUP_AGENT_ROLE, value), SETUP_AGENT_ROLE) == 0;
-}
-
 void setup_put_pair(FILE *f, const char *keyword, const char *value)
 {
     fprintf(f, "%s%s=", ftell(f) > 0 ? " " : "", keyword);

@@ -58,7 +58,9 @@ static void put_applications(FILE *f, const struct setup *s)
 static void put_own_user(FILE *f, const char *own_user)
 {
     fputs("SELECT COALESCE(NOT MAX(CAST(@databases AS BINARY) LIKE CAST(db AS BINARY)), FALSE) INTO @is_taken\n"
-          "FROM mysql.db WHERE CAST(user AS BINARY) = @name AND db NOT IN ('assent', 'performance_schema');\n",
+          "FROM (SELECT user, db FROM mysql.db UNION SELECT user, db FROM mysql.tables_priv\n"
+          "      UNION SELECT user, db FROM mysql.procs_priv) AS rights\n"
+          "WHERE CAST(user AS BINARY) = @name AND db NOT IN ('assent', 'performance_schema');\n",
           f);
     if (own_user != NULL)
         setup_put_quoted(f, "SET @name = IF(@is_taken, ", own_user,
@@ -67,16 +69,13 @@ static void put_own_user(FILE *f, const char *own_user)
         fputs("SET sql_mode = IF(@is_taken, '" SETUP_USER_IS_TAKEN "', @@sql_mode);\n", f);
 }
 
-/* Sets @agent. On a remote server, an existing account for other machines serves, because a new one for all
- * hosts would undo the administrator's restriction. */
-static void put_agent(FILE *f, const struct setup_database *d, const char *own_user)
+/* Sets @agent from @name. On a remote server, an existing account of that user or of @given_name supplies the
+ * host, because an account for all hosts would undo the administrator's restriction. */
+static void put_agent(FILE *f, const struct setup_database *d)
 {
     char value[SETUP_TEXT_SIZE];
     const char *host;
 
-    setup_put_quoted(f, "SET @name = ", setup_database_value(d, "user", SETUP_AGENT_ROLE, value), ";\n");
-    if (setup_lacks_user(d) && setup_database_value(d, "dbname", NULL, value) != NULL)
-        put_own_user(f, own_user);
     host = setup_database_value(d, "host", NULL, value);
     if (host == NULL)
         fputs("SET @host = 'localhost';\n", f);
@@ -85,8 +84,10 @@ static void put_agent(FILE *f, const struct setup_database *d, const char *own_u
                          strcmp(host, "::1") == 0 ? host : "127.0.0.1", ", 'localhost');\n");
     else
         fputs("SET @host = COALESCE((SELECT CAST(host AS CHAR) FROM mysql.user\n"
-              "    WHERE CAST(user AS BINARY) = @name AND host NOT IN ('', 'localhost', '127.0.0.1', '::1')\n"
-              "    ORDER BY CAST(SUBSTRING_INDEX(USER(), '@', -1) AS BINARY) LIKE host DESC, host = '%', host\n"
+              "    WHERE CAST(user AS BINARY) IN (@name, @given_name)\n"
+              "      AND host NOT IN ('', 'localhost', '127.0.0.1', '::1')\n"
+              "    ORDER BY CAST(user AS BINARY) <> @name,\n"
+              "        CAST(SUBSTRING_INDEX(USER(), '@', -1) AS BINARY) LIKE host DESC, host = '%', host\n"
               "    LIMIT 1), '%');\n",
               f);
     fputs("SET @agent = CONCAT(QUOTE(@name), '@', QUOTE(@host));\n"
@@ -120,6 +121,7 @@ static void put_variables(FILE *f, const struct preamble *p, const struct setup 
                           const struct setup_database *d)
 {
     char value[SETUP_TEXT_SIZE];
+    bool is_known = was_prepared(s, d);
 
     /* Make the other server stop here, before the script changes anything. */
     fprintf(f, "%s SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server is %s. Write %s as the kind' */;\n",
@@ -128,9 +130,16 @@ static void put_variables(FILE *f, const struct preamble *p, const struct setup 
             p->sql_mode);
     setup_put_quoted(f, "SET @databases = ", setup_database_value(d, "dbname", "", value), ";\n");
     put_applications(f, s);
-    put_agent(f, d, setup_name_own_user(s, d, p->name_limit, value));
+    setup_put_quoted(f, "SET @given_name = ", setup_database_value(d, "user", SETUP_AGENT_ROLE, value),
+                     ";\nSET @name = @given_name;\n");
+    /* Leave a known database its user, even if that has lost all rights there. Printed SQL may never have run.
+     */
+    if (setup_may_change_user(d) && setup_database_value(d, "dbname", NULL, value) != NULL &&
+        (!is_known || s->options->print_sql))
+        put_own_user(f, setup_name_own_user(s, d, p->name_limit, value));
+    put_agent(f, d);
     /* The script cannot tell a new database from one in which the administrator has revoked every right. */
-    fprintf(f, "SET @databases_are_known = %d;\n", was_prepared(s, d));
+    fprintf(f, "SET @databases_are_known = %d;\n", is_known);
     fprintf(f, "SET @new_installation = '%s', @regrant = '%s';\n", s->has_witnesses ? "on" : "off",
             s->options->regrant ? "on" : "off");
 }

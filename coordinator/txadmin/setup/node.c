@@ -395,10 +395,12 @@ int setup_write_resource(const struct setup *s, const struct setup_database *d, 
 static int configure_database(const struct setup *s, const struct setup_database *d, struct tx_error *e)
 {
     char value[SETUP_TEXT_SIZE];
+    bool lacks_user = setup_find_pair(d->settings, "user", NULL, value) == NULL &&
+                      strcmp(setup_database_value(d, "user", SETUP_AGENT_ROLE, value), SETUP_AGENT_ROLE) == 0;
     bool lacks_password = setup_database_value(d, "passfile", NULL, value) == NULL &&
                           setup_database_value(d, "password_file", NULL, value) == NULL && *d->password == '\0';
 
-    return setup_write_resource(s, d, setup_lacks_user(d) ? SETUP_AGENT_ROLE : NULL,
+    return setup_write_resource(s, d, lacks_user ? SETUP_AGENT_ROLE : NULL,
                                 lacks_password ? d->steps->password_keyword : NULL, e);
 }
 

@@ -9,6 +9,16 @@
 #include "libtx/shared/util/conninfo.h"
 #include "libtx/shared/util/textfile.h"
 
+static enum setup_user_rule find_user_rule(const struct setup_database *d, const struct pairs *given)
+{
+    if (pairs_has(given, "user", NULL))
+        return SETUP_USER_GIVEN;
+    if (pairs_has(given, "service", NULL) || pairs_has(given, "sslcert", NULL) ||
+        (d->steps->has_libpq_passfile && pairs_has(given, "passfile", NULL)))
+        return SETUP_USER_BOUND;
+    return SETUP_USER_FREE;
+}
+
 static int read_settings(const struct setup *s, struct setup_database *d, const char *text, struct tx_error *e)
 {
     struct pairs given;
@@ -21,6 +31,7 @@ static int read_settings(const struct setup *s, struct setup_database *d, const 
     rc = pairs_parse(&given, d->steps->syntax, text, e);
     for (size_t i = 0; rc == TX_OK && i < given.n; i++)
         rc = setup_check_pairs("a setting", given.items[i].value, e);
+    d->user_rule = find_user_rule(d, &given);
     if (rc == TX_OK)
         rc = setup_merge_settings(s, d, &given, &merged, e);
     if (rc == TX_OK)

@@ -246,7 +246,7 @@ static void put_preamble(FILE *f, const struct setup *s, const struct setup_data
     fputs("\\set ON_ERROR_STOP on\nSET search_path = pg_catalog, pg_temp;\n", f);
     setup_put_quoted(f, "\\set agent ", setup_database_value(d, "user", SETUP_AGENT_ROLE, value), "\n");
     setup_put_quoted(f, "\\set applications ", s->applications, "\n");
-    if (setup_lacks_user(d))
+    if (setup_may_change_user(d))
         put_own_role(f, s, d);
     if (s->has_keepalive)
         fputs("\\set keepalive on\n", f);

@@ -31,10 +31,18 @@ enum {
 #define SETUP_AGENT_ROLE "assent_agent"
 #define SETUP_EXAMPLE "'bank_a postgresql host=localhost dbname=bank'"
 
+/* What setup does if its usual user serves other applications on a database's server. */
+enum setup_user_rule {
+    SETUP_USER_GIVEN, /* nothing, because the operator has named the user */
+    SETUP_USER_FREE,  /* it creates another */
+    SETUP_USER_BOUND, /* it refuses, because the operator's files for the login may suit only the usual user */
+};
+
 struct setup_database {
     char name[NAME_LIMIT + 1];
     const struct resource_kind *kind;
     const struct setup_kind *steps;
+    enum setup_user_rule user_rule;
     char password_file[NAME_LIMIT +
                        sizeof ".pass"]; /* in the node's directory; the agent's password, if setup creates it */
     char settings[SETUP_SETTINGS_SIZE]; /* the operator's connection settings, as keyword=value pairs */
@@ -151,8 +159,6 @@ const char *setup_find_pair(const char *pairs, const char *keyword, const char *
 /* The same for the settings with which the agent will connect. */
 const char *setup_database_value(const struct setup_database *d, const char *keyword, const char *otherwise,
                                  char out[SETUP_TEXT_SIZE]);
-/* Whether the operator has left the choice of the agent's user to setup. */
-bool setup_lacks_user(const struct setup_database *d);
 void setup_put_pair(FILE *f, const char *keyword, const char *value);
 /* Like setup_put_pair(), but makes a file's name absolute, because the agent has another working directory. */
 void setup_put_setting(FILE *f, const char *keyword, const char *value);
@@ -318,9 +324,11 @@ int setup_find_script(const char *name, char out[PATH_MAX], struct tx_error *e);
 /* Runs the preamble and the script, or prints them. */
 int setup_run_script(const struct setup *s, struct setup_database *d, const struct setup_script *script,
                      struct tx_error *e);
+/* Whether the database has the usual user, and only by default. */
+bool setup_may_change_user(const struct setup_database *d);
 /* Returns the user for a database on whose server the default one serves other applications. Their clients'
- * statements would otherwise reach it. Returns NULL if the name would exceed `limit`, or if setup cannot learn
- * the preamble's choice. */
+ * statements would otherwise reach it. Returns NULL if the name would exceed `limit`, if the user is bound, or
+ * if setup cannot learn the preamble's choice. */
 const char *setup_name_own_user(const struct setup *s, const struct setup_database *d, size_t limit,
                                 char out[SETUP_TEXT_SIZE]);
 /* Runs the database's client, passes its output on, and acts on the preamble's lines. TX_EDENIED: the server

@@ -41,12 +41,20 @@ static int put_script(FILE *f, const struct setup *s, const struct setup_databas
     return has_failed ? err_set(e, TX_EIO, "cannot write the SQL for %s: %s", d->name, strerror(errno)) : TX_OK;
 }
 
+bool setup_may_change_user(const struct setup_database *d)
+{
+    char user[SETUP_TEXT_SIZE];
+
+    return d->user_rule != SETUP_USER_GIVEN &&
+           strcmp(setup_database_value(d, "user", SETUP_AGENT_ROLE, user), SETUP_AGENT_ROLE) == 0;
+}
+
 const char *setup_name_own_user(const struct setup *s, const struct setup_database *d, size_t limit,
                                 char out[SETUP_TEXT_SIZE])
 {
     size_t n = (size_t)snprintf(out, SETUP_TEXT_SIZE, SETUP_AGENT_ROLE "_%s", d->name);
 
-    return n <= limit && !s->options->print_sql ? out : NULL;
+    return n <= limit && d->user_rule == SETUP_USER_FREE && !s->options->print_sql ? out : NULL;
 }
 
 static int append_user(char *settings, size_t size, const char *user, struct tx_error *e)

@@ -329,19 +329,59 @@ TEST(test_another_application_on_a_server_gets_its_own_user)
     assert_command("sed -i '/^resource.pay_/d' \"$node/txagentd.conf\"; " ADD_PAYROLL "; anew \"bank_b $K $B\";"
                    "grep -o 'user=assent_agent[a-z_]*' \"$node/txagentd.conf\" | sort | xargs",
                    0, "user=assent_agent user=assent_agent user=assent_agent_pay_a user=assent_agent_pay_b");
+    /* The script by itself keeps the two roles apart too. */
+    assert_command("psql -Xq \"${A/=bank/=payroll} user=postgres\" -v applications=hr -f "
+                   "\"${1%/*}/../../sql/setup-postgresql.sql\"",
+                   0, "");
+    assert_int_equal(world_sql_number(kit.bank[0], "SELECT pg_has_role('assent_agent', 'hr', 'MEMBER')::int"),
+                     0);
     remove_resources("pay_a pay_b");
+    world_sql(kit.bank[1], "DROP USER assent_agent_pay_b@'127.0.0.1'");
+}
+
+TEST(test_a_narrowed_user_keeps_its_database)
+{
+    world_sql(kit.bank[1], "GRANT SELECT ON payroll.salary TO assent_agent@'127.0.0.1'");
+    assert_command(
+        "node=$PWD/narrow; setup --applications hr --database \"m $K ${B/=bank/=payroll}\" --print-sql >m.sql;"
+        "$K --no-defaults -h 127.0.0.1 -P $b -u root <m.sql",
+        0, "ready");
+    world_sql(kit.bank[1], "REVOKE SELECT ON payroll.salary FROM assent_agent@'127.0.0.1'");
+}
+
+TEST(test_a_new_user_may_use_an_existing_witness)
+{
+    assert_command("node=$PWD/witness; add \"w $K $B user=watcher\" --witness=off --print-sql >w.sql;"
+                   "$K --no-defaults -h 127.0.0.1 -P $b -u root <w.sql",
+                   0, "ready");
+    assert_int_equal(
+        world_sql_number(
+            kit.bank[1],
+            "SELECT COUNT(*) FROM mysql.tables_priv WHERE user = 'watcher' AND table_name = 'witness'"),
+        1);
+}
+
+TEST(test_a_login_for_the_usual_user_is_not_given_to_another)
+{
+    world_sql(kit.bank[0], "CREATE DATABASE staff");
+    assert_command(
+        "(umask 077; echo '*:*:*:assent_agent:x' >own.pass);"
+        "setup --applications hr --database \"staff postgresql ${A/=bank/=staff} passfile=$PWD/own.pass\"",
+        1, "Add user=");
 }
 
 TEST(test_printed_sql_does_not_share_a_user_unasked)
 {
-    assert_command("node=$PWD/printed; setup --applications hr --database \"p postgresql ${A/=bank/=payroll}\" "
-                   "--print-sql >p.sql;"
-                   "psql -X \"${A/=bank/=payroll} user=postgres\" -f p.sql",
-                   3, "Add user=");
-    assert_command(
-        "node=$PWD/printed; setup --applications hr --database \"m $K ${B/=bank/=payroll}\" --print-sql >m.sql;"
-        "$K --no-defaults -h 127.0.0.1 -P $b -u root <m.sql",
-        1, "Add user=");
+    for (int run = 0; run < 2; run++) {
+        assert_command("node=$PWD/printed; setup --applications hr --database \"p postgresql "
+                       "${A/=bank/=staff}\" --print-sql >p.sql;"
+                       "psql -X \"${A/=bank/=staff} user=postgres\" -f p.sql",
+                       3, "Add user=");
+        assert_command("node=$PWD/printed; setup --applications hr --database \"m $K ${B/=bank/=payroll}\" "
+                       "--print-sql >m.sql;"
+                       "$K --no-defaults -h 127.0.0.1 -P $b -u root <m.sql",
+                       1, "Add user=");
+    }
 }
 
 TEST(test_doctor_names_a_key_that_reaches_beyond_its_grant)
@@ -363,6 +403,23 @@ TEST(test_an_account_for_some_hosts_gets_no_twin_for_all)
                    "$K --no-defaults -h 127.0.0.1 -P $b -u root <far.sql",
                    0, "ready");
     assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM mysql.user WHERE user = 'far'"), 1);
+}
+
+/* Setup takes the server at 127.1 for a remote one. */
+TEST(test_an_own_user_gets_the_hosts_of_the_usual_one)
+{
+    world_sql(kit.bank[1], "CREATE USER assent_agent@'10.1.%%' IDENTIFIED BY 'x'");
+    assert_command(
+        "setup --applications hr --database \"near $K host=127.1 port=$b dbname=payroll\" --timeout 2s || :", 0,
+        "gets the user");
+    assert_int_equal(
+        world_sql_number(
+            kit.bank[1],
+            "SELECT COUNT(*) FROM mysql.user WHERE user = 'assent_agent_near' AND host = '10.1.%%'"),
+        1);
+    world_sql(kit.bank[1], "DROP USER assent_agent@'10.1.%%'; RENAME USER assent_agent_near@'10.1.%%' TO "
+                           "assent_agent_near@'127.0.0.1'");
+    remove_resources("near");
 }
 
 TEST(test_the_application_commits)
