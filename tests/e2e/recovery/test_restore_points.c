@@ -75,7 +75,7 @@ TEST(test_a_role_without_the_privilege)
                      "Left out: bank_a");
     assert_true(world_server_logged(kit.bank[1], "restore point \"part"));
     o = world_psql(kit.world, world_server_conninfo(kit.bank[0], "postgres", conninfo),
-                   "sql/setup-postgresql.sql", WORLD_ARGS("applications=app"));
+                   "sql/setup-postgresql.sql", WORLD_ARGS("applications=app", "regrant=on"));
     world_output_release(&o);
     kit_assert_admin(&kit, WORLD_ARGS("restore-point", "whole", PATIENT), 0, "recovery_target_name = 'whole-");
 }
