@@ -288,7 +288,8 @@ static void test_section(void **state)
     take_step(s, LOAD);
     take_step(s, CHECK);
     if (is_served[JOBS] || is_served[STOCK]) /* a key of an older release has no grant */
-        kit_assert_admin(&kit, WORLD_ARGS("key", "grant", "client", "jobs,stock"), 0, "may now send statements");
+        kit_assert_admin(&kit, WORLD_ARGS("key", "grant", "client", "jobs,stock"), 0,
+                         "may now send statements");
     for (int r = 0; r < SAMPLE_RESOURCES; r++) {
         if (is_served[r])
             world_process_start(agents[r], NULL);
