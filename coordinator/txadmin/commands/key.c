@@ -169,15 +169,15 @@ static enum exit_status print_change(const struct arguments *a, cJSON *answer, c
 
 static enum exit_status key_add(const struct arguments *a)
 {
-    const char *field[5] = {NULL}, *served;
+    const char *field[5], *served;
     char statements[KEY_LINE_SIZE / 2] = "", done[KEY_LINE_SIZE];
     struct key_entry entry;
     struct tx_error e;
     enum exit_status status;
     cJSON *question, *answer;
 
-    for (int i = 1; i < a->n_operands; i++)
-        field[i - 1] = a->operands[i];
+    for (int i = 0; i < 5; i++)
+        field[i] = i + 1 < a->n_operands ? a->operands[i + 1] : NULL;
     if (read_entry(field, &entry, &e) != TX_OK)
         return request_report_error(a, EXIT_USAGE, &e);
     question = key_add_question(entry.name, field[1], field[2], entry.grant);
