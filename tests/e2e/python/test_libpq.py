@@ -88,6 +88,7 @@ def holding_the_vote_of_b(action):
     def act():
         try:
             wait_until(lambda: count_prepared(BANK_A))
+            wait_until(lambda: sql(admin(BANK_B), "SELECT count(*) FROM pg_locks WHERE NOT granted"))
             action()
         finally:
             sql(admin(BANK_B), "SELECT pg_advisory_unlock(1)")
