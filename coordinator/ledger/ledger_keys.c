@@ -56,12 +56,15 @@ static void keys_changed(struct ledger *l, uint64_t index)
 /* Gives a new key the grant of its name. Of revoked keys it takes only the withdrawals. */
 static void inherit_grant(const struct ledger *l, struct ledger_key *k)
 {
+    const struct ledger_key *active = ledger_get_named_key(l, k->name);
+
+    if (active != NULL) {
+        k->statements = active->statements;
+        return;
+    }
     for (const struct known_key *e = l->keys; e != NULL; e = e->hh.next) {
-        if (strcmp(e->k.name, k->name) != 0)
-            continue;
-        statement_grant_note_withdrawn(&k->statements, e->k.statements.withdrawn);
-        if (!e->k.revoked)
-            strcpy(k->statements.allowed, e->k.statements.allowed);
+        if (*e->k.statements.withdrawn != '\0' && strcmp(e->k.name, k->name) == 0)
+            statement_grant_note_withdrawn(&k->statements, e->k.statements.withdrawn);
     }
 }
 
