@@ -17,14 +17,16 @@ enum sign {
     VACANT = 1 << 8,   /* a resource reports no branch */
     JOINED = 1 << 9,   /* a service's branch is prepared; the lost decision may have left it out */
     BROKER = 1 << 10,  /* a branch is prepared in a broker, where a transaction often has several */
-    PROOFS = COMMITTED | RECEIVED_COMMIT | RECEIVED_ABORT,
 };
 
 #define CHECK_FOR_DUPLICATES                                                                                 \
     ", so that was the decision. If a service's prepared branch repeats another one, roll that back in its " \
     "database; then commit the transaction"
 
-static const char undoes_reported[] = "abort may undo what its application was told is committed";
+static const char undoes_or_splits[] =
+    "abort may undo what its application was told is committed, and commit loses a branch that is not listed";
+static const char undoes_or_doubles[] =
+    "abort may undo what its application was told is committed, and commit may double what it has retried";
 static const char splits_commit[] = "abort would undo a part of what is committed";
 static const char splits_abort[] = "commit would keep a part of what is rolled back";
 static const char splits[] = "the wrong decision leaves one part committed and another rolled back";
@@ -55,7 +57,9 @@ static const struct advice_rule advice_rules[] = {
     {PREPARED | RECEIVED_COMMIT, ADVICE_COMMIT, RECEIVED_COMMIT, "the agent of ",
      " was told to commit it, so that was the decision", splits_commit},
     {PREPARED | RECEIVED_ABORT, ADVICE_ABORT, RECEIVED_ABORT, "the agent of ",
-     " was told to roll it back, so no application was told that it is committed", splits_abort},
+     " was told to roll it back. The abort rests on that order, and on no sign of a commit in the resources "
+     "that have answered",
+     splits_abort},
     {PREPARED | YOUNG, ADVICE_WAIT, PREPARED, "it was prepared in ",
      " a moment ago, and its application may still be working on it", NULL},
     {UNSEEN, ADVICE_WAIT, UNSEEN, "", " may have a branch of it, and cannot be asked", NULL},
@@ -76,15 +80,15 @@ static const struct advice_rule advice_rules[] = {
      "prepared "
      "branches have all that it received and sent; otherwise abort it",
      splits},
-    {PREPARED | UNLISTED, ADVICE_COMMIT, 0,
-     "it has a prepared branch in every resource, so its application may have been told that it is committed. "
-     "But if it had a second branch in one of them that was never prepared, commit splits it",
-     "", undoes_reported},
-    {PREPARED, ADVICE_COMMIT, 0,
-     "every branch that is known is prepared and none is finished, so its application may have been told that "
-     "it is "
-     "committed",
-     "", undoes_reported},
+    {PREPARED | UNLISTED, ADVICE_LOOK, 0,
+     "it is prepared in every resource that this group knows, so its application may have seen a success. "
+     "Commit it, unless it also wrote to a resource that was added after the backup, and that change is "
+     "missing",
+     "", undoes_or_splits},
+    {PREPARED, ADVICE_LOOK, 0,
+     "it is prepared in every resource that its staged record lists, so its application may have seen a "
+     "success. Commit it, unless the application has seen a rollback",
+     "", undoes_or_doubles},
     {0, ADVICE_FORGET, 0, "no branch of it is prepared any more, and only its record is left", "", NULL},
 };
 
@@ -156,7 +160,6 @@ void advise(const struct advice_case *c, struct advice *out)
         rule++;
     out->action = rule->action;
     out->risk = rule->risk;
-    out->is_proven = rule->action != ADVICE_LOOK && (rule->signs & PROOFS) != 0;
     write_reason(out, rule, recollection_with(c, rule->by));
 }
 
@@ -165,11 +168,11 @@ void advise_by_history(enum verdict verdict, const char *at, size_t n_listed, si
 {
     const char *detail = "";
 
-    *out = (struct advice){.action = ADVICE_COMMIT, .risk = splits_commit, .is_proven = true};
+    *out = (struct advice){.action = ADVICE_COMMIT, .risk = splits_commit};
     if (verdict == VERDICT_ABORT) {
-        *out = (struct advice){.action = ADVICE_ABORT, .risk = splits_abort, .is_proven = true};
+        *out = (struct advice){.action = ADVICE_ABORT, .risk = splits_abort};
     } else if (n_listed == 0) {
-        *out = (struct advice){.action = ADVICE_ABORT, .risk = repeats, .is_proven = true};
+        *out = (struct advice){.action = ADVICE_ABORT, .risk = repeats};
         detail = ", but without the branch that is prepared, which belongs to a duplicate request";
     } else if (n_omitted > 0) {
         *out = (struct advice){.action = ADVICE_LOOK, .risk = repeats};

@@ -2,8 +2,8 @@
  * an older backup.
  *
  * The lost group reported "committed" to an application, and committed any branch, only after it had decided
- * COMMIT. So what the databases and their agents still know often proves the decision. Otherwise it shows which
- * mistake would do harm.
+ * COMMIT. So what the databases and their agents still know often proves the decision. The advice is commit or
+ * abort only then. Otherwise it says what a person must find out.
  *
  * advise() is pure. Its rules are a table in advice.c; the first rule that applies counts.
  */
@@ -53,7 +53,6 @@ struct advice {
     enum advice_action action;
     char reason[ADVICE_TEXT];
     const char *risk; /* the harm that the opposite decision could do; NULL: none */
-    bool is_proven;   /* the history, a committed branch or an agent's remembered order shows the decision */
 };
 
 void advise(const struct advice_case *c, struct advice *out);

@@ -24,7 +24,7 @@ static cJSON *add_advice(cJSON *transaction, const char *action, const char *rea
 void admin_add_advice(cJSON *transaction, const struct advice *a)
 {
     cJSON_AddBoolToObject(add_advice(transaction, advice_action_name(a->action), a->reason, a->risk), "proven",
-                          a->is_proven);
+                          a->action == ADVICE_COMMIT || a->action == ADVICE_ABORT);
 }
 
 /* Turning the agents' answers into advice */
@@ -232,7 +232,7 @@ static void advise_without_history(struct admin_request *rq, const struct txid *
 
 /* Adds to the transaction advice: {action, reason, risk}, and if it has asked the agents, witnesses:
  * [{resource, trace | unanswered}]. The advice also has over: true if the transaction has ended since a scan
- * saw it, and proven: true if the action is no guess. */
+ * saw it, and proven: true if the action is commit or abort. */
 void admin_advise(struct admin_request *rq, const struct txid *id)
 {
     cJSON *transaction = json_member(rq->answer, "transaction");

@@ -147,9 +147,8 @@ static const struct command commands[] = {
      cmd_resolve,
      "resolve ID commit|abort   decide it yourself; rollback means abort\n"
      "resolve ID                follow the advice of txadmin show\n"
-     "resolve --all             follow the advice for every transaction that is left to an operator;\n"
-     "                          exit status 3 if some remain\n"
-     "resolve --all --proven    follow it only if the history, a branch or an agent proves the decision\n"
+     "resolve --all             decide every transaction that is left to an operator, if the history,\n"
+     "                          a branch or an agent proves its decision; exit status 3 if some remain\n"
      "resolve --all --json      only print the plan; add --yes to carry it out\n"
      "\n"
      "Use it if an application will not come back in time, or after a restore. It asks before it acts.\n"
@@ -277,8 +276,8 @@ static const struct conf_key options[] = {
     {"id", CONF_STRING, &parsed.id, NULL, "ID", "only transactions whose id begins or ends like this", 0, 0,
      NULL},
     {"all", CONF_BOOL, &parsed.all, NULL, NULL, "all transactions, as described above", 0, 0, NULL},
-    {"proven", CONF_BOOL, &parsed.proven, NULL, NULL, "with --all, leave transactions whose advice is a guess",
-     0, 0, NULL},
+    {"proven", CONF_BOOL, &parsed.proven, NULL, NULL, "follow only proven advice, as resolve always does", 0, 0,
+     NULL},
     {"limit", CONF_UINT, &parsed.limit, NULL, "N", "print at most N rows [all]", 1, 1000000, NULL},
     {"yes", CONF_BOOL, &parsed.yes, NULL, NULL, "act without asking", 0, 0, NULL},
     {"force", CONF_BOOL, &parsed.force, NULL, NULL,

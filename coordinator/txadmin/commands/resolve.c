@@ -134,10 +134,6 @@ enum exit_status cmd_resolve(const struct arguments *a)
         return EXIT_USAGE;
     if (a->all)
         return resolve_all(a);
-    if (a->proven) {
-        complain("--proven works only with resolve --all");
-        return EXIT_USAGE;
-    }
     if (verdict != NULL && (strcasecmp(verdict, "rollback") == 0 || strcasecmp(verdict, "abort") == 0))
         verdict = "abort";
     if (verdict != NULL && strcasecmp(verdict, "commit") == 0)

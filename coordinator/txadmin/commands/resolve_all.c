@@ -55,12 +55,10 @@ struct batch {
     size_t n, n_resolvable, n_done;
 };
 
-static bool is_resolvable(const struct batch *b, const cJSON *item)
+static bool is_resolvable(const cJSON *item)
 {
     const char *action = json_text(item, "action");
 
-    if (b->a.proven && !json_is_true(item, "proven"))
-        return false;
     return strcmp(action, "commit") == 0 || strcmp(action, "abort") == 0 || strcmp(action, "forget") == 0;
 }
 
@@ -117,7 +115,7 @@ static enum exit_status make_plan(struct batch *b)
         status = take_advice(&b->a, item);
         if (status != EXIT_DONE && status != EXIT_REFUSED)
             break;
-        b->n_resolvable += is_resolvable(b, item);
+        b->n_resolvable += is_resolvable(item);
         if (json_is_true(item, "over")) {
             cJSON_Delete(cJSON_DetachItemViaPointer(b->items, item));
             b->n--;
@@ -136,7 +134,7 @@ static void print_plan(const struct batch *b)
     table_init(&table, "TRANSACTION|>AGE|APPLICATION|TO DO|WHY");
     cJSON_ArrayForEach(item, b->items)
     {
-        if (b->a.proven && !is_resolvable(b, item))
+        if (!is_resolvable(item))
             continue; /* print_left() lists it */
         table_add(&table, json_text(item, "id"));
         table_add(&table, age_text(number_of(item, "age_ms")));
@@ -170,7 +168,7 @@ static bool resolve_item(struct batch *b, cJSON *item)
     status = take_advice(&b->a, item);
     if (status != EXIT_DONE)
         return status == EXIT_REFUSED;
-    if (strcmp(planned, json_text(item, "action")) != 0 || !is_resolvable(b, item))
+    if (strcmp(planned, json_text(item, "action")) != 0 || !is_resolvable(item))
         return true; /* the advice has changed; its new reason is printed at the end */
     status = follow_advice(&b->a, item);
     if (status == EXIT_DONE) {
@@ -191,7 +189,7 @@ static void run_plan(struct batch *b)
     cJSON_ArrayForEach(item, b->items)
     {
         cJSON_AddFalseToObject(item, "done");
-        if (!answers || !is_resolvable(b, item))
+        if (!answers || !is_resolvable(item))
             continue;
         progress_show("Resolving", ++n, b->n_resolvable);
         answers = resolve_item(b, item);
@@ -334,8 +332,8 @@ static enum exit_status confirm_plan(const struct arguments *a, const struct bat
         return EXIT_DONE;
     status = confirm_possible();
     snprintf(question, sizeof question,
-             "This resolves %s as the table says. It cannot be undone.\nTransactions marked "
-             "wait or look stay as they are.",
+             "This resolves %s as the table says. It cannot be undone.\nAll other transactions "
+             "stay as they are.",
              count_text(b->n_resolvable, "transaction"));
     return status == EXIT_DONE ? confirm(question) : status;
 }

@@ -264,7 +264,7 @@ TEST(test_missing_lists_what_a_promoted_replica_lacks)
     fail_over();
     assert_held(t.id);
     diary_assert_losses((struct losses){.missing = 77, .prepared = 1});
-    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all", "--proven", "--yes"), 0, "the history shows");
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "the history shows");
     kit_await_admin(&kit, WORLD_ARGS("resource", "accept", "bank_b", "--yes"), 0, "accepted");
     diary_pay(3);
     diary_assert_losses((struct losses){.missing = 77});

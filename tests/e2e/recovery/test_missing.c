@@ -105,7 +105,7 @@ static void lose_payments(struct world_server *(*copy)(void))
     kit_await_admin(&kit, WORLD_ARGS("show", prepared), 0,
                     "Advice: commit: the history shows that it was committed");
     kit_assert_admin(&kit, WORLD_ARGS("missing", "bank_b"), 3, "Still prepared: 1. Resolve them");
-    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all", "--proven", "--yes"), 0, "Resolved 1 transaction");
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "Resolved 1 transaction");
     UNTIL (world_prepared_count(kit.bank[1]) == 0, KIT_SETTLE_MS)
         world_sleep_ms(20);
     diary_assert_losses((struct losses){.missing = LOST});

@@ -141,11 +141,6 @@ static void assert_outcome(const char *id, enum tx_outcome expected)
     tx_client_close(client);
 }
 
-static void resolve_all(void)
-{
-    kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "Nothing is left");
-}
-
 SUITE(.set_up = back_up);
 KIT();
 
@@ -172,10 +167,11 @@ TEST(test_committed_while_both_agents_were_away)
     lose_and_restore();
     start_agents();
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "wait for an operator: 50");
-    kit_await_admin(&kit, WORLD_ARGS("show", reported[TRANSFERS - 1]), 0, "Advice: commit");
-    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all", "--proven", "--yes"), 3, "may have been told");
-    assert_int_equal(world_prepared_count(kit.bank[0]), TRANSFERS); /* that advice is a guess */
-    resolve_all();
+    kit_await_admin(&kit, WORLD_ARGS("show", reported[TRANSFERS - 1]), 0, "prepared in every resource");
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 3, "added after the backup");
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", reported[0], "--yes"), 1, "no verdict to recommend");
+    assert_int_equal(world_prepared_count(kit.bank[0]), TRANSFERS); /* a commit would be a guess */
+    kit_resolve_all(&kit);
     assert_nothing_undone();
     assert_outcome(reported[0], TX_OUTCOME_COMMITTED);
     kit_assert_admin(&kit, WORLD_ARGS("forget", "--all", "--yes"), 0, "Forgotten: 50 transactions");
@@ -194,8 +190,6 @@ TEST(test_committed_while_one_agent_was_away)
     start_agents();
     kit_await_admin(&kit, WORLD_ARGS("show", reported[0]), 0,
                     "Advice: commit: the agent of bank_a was told to commit it");
-    kit_assert_admin(&kit, WORLD_ARGS("resolve", reported[0], "--proven", "--yes"), 2,
-                     "only with resolve --all");
     kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--proven", "--yes"), 0, "Nothing is left");
     assert_nothing_undone();
 }
@@ -267,9 +261,10 @@ TEST(test_resource_is_gone)
     kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 3, "gone may have a branch of it");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "remove", "gone"), 0, "gone");
     snprintf(command, sizeof command, "resolve %s abort", reported[0]);
-    kit_await_admin(&kit, WORLD_ARGS("show", reported[0]), 0, "Advice: commit");
+    kit_await_admin(&kit, WORLD_ARGS("show", reported[0]), 0, "prepared in every resource");
     assert_typed("yes", command, 1, "abort may undo what its application was told is committed");
-    assert_typed("yes", "resolve --all", 0, "Nothing is left");
+    snprintf(command, sizeof command, "resolve %s commit", reported[0]);
+    assert_typed("commit", command, 0, "Decided: commit");
     assert_nothing_undone();
 }
 

@@ -163,11 +163,13 @@ static bool nothing_is_left(void *arg)
     {
         const char *id = cJSON_GetStringValue(cJSON_GetObjectItem(t, "id"));
         const char *action = cJSON_GetStringValue(cJSON_GetObjectItem(t, "action"));
+        bool is_whole =
+            strstr(cJSON_GetStringValue(cJSON_GetObjectItem(t, "reason")), "in every resource") != NULL;
 
         if (strcmp(action, "look") == 0)
-            kit_assert_admin(k,
-                             WORLD_ARGS("resolve", id, kit_receipts(k, id) > 0 ? "commit" : "abort", "--yes"),
-                             0, "Decided");
+            kit_assert_admin(
+                k, WORLD_ARGS("resolve", id, is_whole || kit_receipts(k, id) > 0 ? "commit" : "abort", "--yes"),
+                0, "Decided");
     }
     cJSON_Delete(answer);
     return code == 0;

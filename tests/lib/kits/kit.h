@@ -232,7 +232,8 @@ void kit_await_admin(struct kit *k, const char *const *args, int code, const cha
 /* Waits until the leader has nothing more on the transaction, except perhaps in its history. */
 void kit_await_forgotten(struct kit *k, const char *id);
 /* Does an operator's work after a restore under load: runs `resolve --all` until nothing is left. If the advice
- * is "look", it commits a transaction that has left a receipt in a bank, and aborts any other. */
+ * is "look", it commits a transaction that is prepared in every resource or has left a receipt in a bank, and
+ * aborts any other. */
 void kit_resolve_all(struct kit *k);
 /* Transfers leadership to node `id`, and waits until all members are up and have caught up. */
 void kit_make_leader(struct kit *k, unsigned id);

@@ -85,7 +85,7 @@ static const struct row rows[] = {
      0,
      LONG_AGO,
      ADVICE_ABORT,
-     "bank_a was told to roll it back, so no application was told",
+     "bank_a was told to roll it back. The abort rests on that order",
      "rolled back"},
     {"an agent was told to roll back; another one is away",
      {.prepared = FIRST},
@@ -129,8 +129,8 @@ static const struct row rows[] = {
      {.prepared = SECOND},
      0,
      LONG_AGO,
-     ADVICE_COMMIT,
-     "a prepared branch in every resource",
+     ADVICE_LOOK,
+     "a resource that was added after the backup",
      "told is committed"},
     {"prepared, and a resource cannot be asked",
      {.prepared = FIRST},
@@ -184,8 +184,8 @@ static const struct row rows[] = {
      {.prepared = THIRD},
      0,
      LONG_AGO,
-     ADVICE_COMMIT,
-     "a prepared branch in every resource",
+     ADVICE_LOOK,
+     "a resource that was added after the backup",
      "told is committed"},
     {"staged, and all of it is prepared",
      {.prepared = FIRST},
@@ -193,8 +193,8 @@ static const struct row rows[] = {
      {0},
      FIRST | SECOND,
      LONG_AGO,
-     ADVICE_COMMIT,
-     "every branch that is known is prepared",
+     ADVICE_LOOK,
+     "unless the application has seen a rollback",
      "told is committed"},
     {"staged with one branch, which is prepared",
      {.prepared = FIRST},
@@ -202,8 +202,8 @@ static const struct row rows[] = {
      {0},
      FIRST,
      LONG_AGO,
-     ADVICE_COMMIT,
-     "every branch that is known is prepared",
+     ADVICE_LOOK,
+     "unless the application has seen a rollback",
      "told is committed"},
     {"staged, and a branch is not there",
      {.prepared = FIRST},
@@ -269,9 +269,6 @@ TEST(test_rows)
             (r->risk == NULL) != (out.risk == NULL) || (r->risk != NULL && strstr(out.risk, r->risk) == NULL))
             fail_msg("%s: %s, %s; %s", r->name, advice_action_name(out.action), out.reason,
                      out.risk != NULL ? out.risk : "no risk");
-        if (out.is_proven !=
-            (r->action == ADVICE_ABORT || (r->action == ADVICE_COMMIT && strcmp(r->risk, "undo a part") == 0)))
-            fail_msg("%s: is_proven is %d", r->name, out.is_proven);
     }
 }
 
@@ -297,7 +294,6 @@ TEST(test_a_service_may_have_prepared_a_duplicate)
         advise(&(struct advice_case){seen, 2, 0, LONG_AGO}, &out);
         assert_int_equal(out.action, cases[i].action);
         assert_non_null(strstr(out.reason, cases[i].reason));
-        assert_int_equal(out.is_proven, cases[i].action == ADVICE_ABORT);
     }
 }
 
@@ -320,7 +316,6 @@ TEST(test_the_history_proves_a_decision_only_for_the_branches_that_it_lists)
 
         advise_by_history(cases[i].verdict, "noon", cases[i].n_listed, cases[i].n_omitted, &advice);
         assert_int_equal(advice.action, cases[i].action);
-        assert_int_equal(advice.is_proven, cases[i].action != ADVICE_LOOK);
         assert_non_null(strstr(advice.reason, cases[i].reason));
     }
 }
