@@ -257,8 +257,8 @@ const char *admin_outside(const struct replog *r, const char **remedy)
 
     replog_get_status(r, &log);
     if (replog_group(r) == 0) {
-        *remedy =
-            "create a group with it (txadmin node init), or add it to an existing group (txadmin node add)";
+        *remedy = "if it is new, run txadmin node init, or node add to join a group. If it has run before, "
+                  "mount its disk or restore a backup";
         return "this node belongs to no group yet";
     }
     *remedy = "stop it; ask the other nodes";

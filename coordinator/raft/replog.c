@@ -170,18 +170,6 @@ static int begin_group(struct replog *r, struct tx_error *e)
     return rc == 0 ? begin_log(r, e) : rc;
 }
 
-/* Warns that the node has created a group without being asked to, since this may be a mistake. */
-static void warn_new_group(const struct replog *r, const char *data_dir)
-{
-    log_line(LOG_WARN, "founded",
-             "group=%016" PRIx64
-             " data_dir=%s text=\"the data directory was empty, so a new group begins here. "
-             "If this coordinator has run before, its data is lost or its disk is not mounted: stop it, and "
-             "mount the disk or restore a txadmin backup (operations/backup.md), never an old copy of the "
-             "directory\"",
-             r->identity.group, data_dir);
-}
-
 int replog_bootstrap(struct replog *r, struct tx_error *e)
 {
     int rc;
@@ -253,8 +241,6 @@ static int open_wal(struct replog *r, const struct replog_options *options, stru
     if (rc == 0 && r->identity.group == 0 && options->bootstrap) {
         r->identity.group = options->group;
         rc = begin_group(r, e);
-        if (rc == 0 && options->group == 0)
-            warn_new_group(r, options->data_dir);
     } else if (rc == 0 && r->identity.group != 0 && !r->guest && r->log.n == 0 && r->snapshot_index == 0) {
         /* The last run died after it had created the directory's files and before it had written the first
          * entry. */

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "coordinator/txadmin/credentials.h"
+#include "coordinator/txadmin/local_node.h"
 #include "libtx/shared/util/conf_line.h"
 #include "libtx/shared/util/textfile.h"
 
@@ -32,6 +33,7 @@ int group_env_read(const struct arguments *a, char list[GROUP_ENV_LIST_SIZE], st
     /* Leave an error in the environment to the commands that need a key. */
     if (security_environment(&options, e) != TX_OK || options.insecure)
         return TX_OK;
+    local_node_find(credentials_path(&options, "txcoordd.conf", path), list);
     f = fopen(credentials_path(&options, GROUP_ENV_FILE, path), "re");
     if (f == NULL)
         return TX_OK;

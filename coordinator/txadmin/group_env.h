@@ -12,7 +12,8 @@
 
 enum { GROUP_ENV_LIST_SIZE = 4096 };
 
-/* Leaves `list` unchanged if there is no such file, or with --insecure. */
+/* Without such a file, writes the address of the coordinator whose settings are beside the keys file. Leaves
+ * `list` unchanged with --insecure. */
 int group_env_read(const struct arguments *a, char list[GROUP_ENV_LIST_SIZE], struct tx_error *e);
 /* Returns the rest of the line after its indentation and a shell's "export". */
 char *group_env_skip_export(char *line);

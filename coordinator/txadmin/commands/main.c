@@ -54,7 +54,7 @@ static const struct command commands[] = {
      "eval \"$(txadmin dev --env)\"   # in another terminal"},
     {"setup", "", 0, 0,
      "group join replace save database applications admin print-sql regrant witness tls directory listen "
-     "agent-listen ",
+     "peer-listen agent-listen ",
      "set up a node or a group on this machine", cmd_setup,
      "Prepares your databases, creates keys and settings in /etc/assent, starts a coordinator and an agent,\n"
      "and runs doctor. On a terminal it asks for what is missing. Run it again to add a database.\n"
@@ -342,6 +342,8 @@ static const struct conf_key options[] = {
      "keep the node here, without root and systemd", 0, 0, NULL},
     {"listen", CONF_STRING, &parsed.setup.listen, NULL, "URL",
      "the coordinator's address [for setup: tcp://127.0.0.1:7401]", 0, 0, NULL},
+    {"peer-listen", CONF_STRING, &parsed.setup.peer_listen, NULL, "URL",
+     "the coordinator's address for the other nodes [in a group: tcp://*:7402]", 0, 0, NULL},
     {"agent-listen", CONF_STRING, &parsed.setup.agent_listen, NULL, "URL",
      "the agent's address [for setup: tcp://127.0.0.1:7501]", 0, 0, NULL},
     {"http-listen", CONF_STRING, &parsed.http_listen, NULL, "IP:PORT", "the status page's address", 0, 0, NULL},
@@ -418,8 +420,9 @@ static void print_help(void)
     printf(
         "\nASSENT_COORDINATORS, ASSENT_IDENTITY, ASSENT_KEYS and ASSENT_INSECURE in the environment supply\n"
         "missing options. The default coordinators are those in group.env beside the keys file, or else\n"
-        "tcp://127.0.0.1:7401. ASSENT_TLS and its _CA, _CERT and _KEY default to their values in group.env,\n"
-        "or else to the settings of this machine's daemon. See txadmin(8).\n");
+        "the one in txcoordd.conf there, or else tcp://127.0.0.1:7401. ASSENT_TLS and its _CA, _CERT and _KEY\n"
+        "default to their values in group.env, or else to the settings of this machine's daemon. See\n"
+        "txadmin(8).\n");
     printf("\n" CONF_REPORT_BUGS);
 }
 

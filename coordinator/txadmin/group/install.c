@@ -69,12 +69,12 @@ static int check_directory(struct installation *in, struct tx_error *e)
 {
     char id[SETUP_TEXT_SIZE] = "1", identity[SETUP_TEXT_SIZE] = "";
     const struct setup *s = in->s;
-    bool is_foreign = setup_has_file(s, "keys") && !shares_a_coordinator(in), is_configured;
+    bool is_foreign = setup_has_file(s, "keys") && !shares_a_coordinator(in);
+    const char *sign;
 
     if (setup_read_setting(s, "txcoordd.conf", "node_id", id, e) != TX_OK ||
         setup_read_setting(s, "txcoordd.conf", "identity", identity, e) != TX_OK ||
-        setup_find_configuration(s, (const char *const[]){"identity", "insecure", NULL}, &is_configured, e) !=
-            TX_OK)
+        setup_find_configuration(s, (const char *const[]){"identity", "insecure", NULL}, &sign, e) != TX_OK)
         return e->code;
     in->has_joined = *identity != '\0' && setup_has_file(s, "keys");
     in->is_renumbered = s->options->replace && strcmp(id, in->node_id) != 0;
@@ -82,7 +82,7 @@ static int check_directory(struct installation *in, struct tx_error *e)
     if (in->has_joined)
         is_foreign = is_foreign || !machines_may_run(in->machines->self->number, strtoul(id, NULL, 10));
     else
-        is_foreign = is_foreign || has_foreign_key(in) || (is_configured && !setup_has_file(s, in->node_key));
+        is_foreign = is_foreign || has_foreign_key(in) || (sign != NULL && !setup_has_file(s, in->node_key));
     if (is_foreign)
         return err_set(e, TX_EREFUSED,
                        "%s belongs to another installation or node, so setup leaves it alone. If you no longer "

@@ -21,7 +21,7 @@ struct invitation {
 /* Keeps a reinstalled machine from creating a second group. */
 static int refuse_second_group(const struct invitation *v, struct tx_error *e)
 {
-    const struct machine *running = v->place.has_peers ? NULL : members_find_running(&v->machines);
+    const struct machine *running = v->place.was_member ? NULL : members_find_running(&v->machines);
 
     if (running != NULL)
         return err_set(e, TX_EREFUSED,
@@ -44,7 +44,7 @@ static int create_node(struct invitation *v, const struct arguments *a, struct t
     strcpy(v->machines.self->address, v->place.address);
     /* Hide the addresses from the steps for a single node, which would not advertise them. */
     v->options = a->setup;
-    v->options.listen = v->options.agent_listen = NULL;
+    v->options.listen = v->options.peer_listen = v->options.agent_listen = NULL;
     s->options = &v->options;
     return setup_create_node(s, e);
 }
@@ -53,12 +53,8 @@ static int start_coordinator(const struct invitation *v, struct tx_error *e)
 {
     const struct setup *s = &v->setup;
 
-    if (place_write(&v->place, s, PLACE_CLIENTS, e) != TX_OK)
-        return e->code;
-    /* Start once without peer_listen, because only then does an empty node create a group. */
-    if (!v->place.has_peers && setup_start_daemon(s, "txcoordd", false, e) != TX_OK)
-        return e->code;
-    if (place_write(&v->place, s, PLACE_PEERS, e) != TX_OK)
+    if (place_write(&v->place, s, PLACE_CLIENTS, e) != TX_OK ||
+        place_write(&v->place, s, PLACE_PEERS, e) != TX_OK)
         return e->code;
     return setup_start_coordinator(s, false, e);
 }
@@ -122,7 +118,9 @@ static enum exit_status invite_others(struct invitation *v, const struct argumen
     struct tx_error e;
 
     setup_init_access(&v->setup, a, v->place.address, &v->access);
-    status = members_fetch(&v->members, node);
+    status = setup_create_group(&v->setup, node);
+    if (status == EXIT_DONE)
+        status = members_fetch(&v->members, node);
     if (status != EXIT_DONE)
         return status;
     /* Ask each machine for its number, because the group may know it under another name. */
@@ -156,7 +154,7 @@ enum exit_status group_invite(const struct arguments *a)
         return EXIT_DONE;
     }
     status = start_coordinator(&v, &e) == TX_OK ? invite_others(&v, a) : setup_failed(a, &e);
-    if (status != EXIT_DONE && v.place.has_peers && !place_has_data(&v.setup))
+    if (status != EXIT_DONE && v.place.was_member && !place_has_data(&v.setup))
         complain("this node is empty. If it has lost its data, run setup --save, and --join --replace with "
                  "that folder");
     members_release(&v.members);

@@ -2,12 +2,12 @@
 #include "coordinator/txadmin/group/place.h"
 
 #include <errno.h>
-#include <fnmatch.h>
 #include <unistd.h>
 
 #include "coordinator/txadmin/group/keys_file.h"
 #include "coordinator/txadmin/group/members.h"
 #include "coordinator/txadmin/group_env.h"
+#include "coordinator/txadmin/local_node.h"
 #include "coordinator/wal/meta.h"
 #include "libtx/shared/net/address.h"
 
@@ -25,11 +25,6 @@ static const char *advertised(const struct place *p, enum place_port i)
     return *p->advertise[i] != '\0' ? p->advertise[i] : p->listen[i];
 }
 
-static bool is_wildcard(const char *listen)
-{
-    return fnmatch("tcp://@(\\*|0.0.0.0|\\[::\\]):*", listen, FNM_EXTMATCH) == 0;
-}
-
 /* Listens on all addresses by default. That keeps local programs working, and the host's own name may lead to
  * loopback. `option` may be NULL. */
 static int plan_port(struct place *p, const struct setup *s, const struct machine *self, enum place_port i,
@@ -42,7 +37,8 @@ static int plan_port(struct place *p, const struct setup *s, const struct machin
         setup_read_setting(s, port->file, port->advertise, advertise, e) != TX_OK ||
         (option != NULL && setup_check_text("an address", option, e) != TX_OK))
         return e->code;
-    p->has_peers = p->has_peers || (i == PLACE_PEERS && *listen != '\0');
+    if (i == PLACE_PEERS)
+        p->was_member = *listen != '\0' && setup_has_file(s, "keys") && !setup_is_group_planned(s);
     machines_format_address(self, machines_port_of(listen), derived);
     if (option != NULL)
         snprintf(listen, SETUP_TEXT_SIZE, "%s", option);
@@ -56,7 +52,7 @@ static int plan_port(struct place *p, const struct setup *s, const struct machin
                        machines_port_of(listen) != 0 ? machines_port_of(listen) : port->number, s->directory,
                        port->file);
     if (machines_port_of(listen) != 0 &&
-        (strcmp(advertise, derived) == 0 || (*advertise == '\0' && is_wildcard(listen))))
+        (strcmp(advertise, derived) == 0 || (*advertise == '\0' && local_node_is_wildcard(listen))))
         machines_format_address(self, machines_port_of(listen), advertise);
     return address_check(&(struct address){port->listen, strcmp(listen, "none") != 0 ? listen : NULL,
                                            port->advertise, *advertise != '\0' ? advertise : NULL},
@@ -94,7 +90,7 @@ int place_plan(struct place *p, const struct setup *s, const struct machine *sel
 {
     *p = (struct place){0};
     if (plan_port(p, s, self, PLACE_CLIENTS, s->options->listen, e) != TX_OK ||
-        plan_port(p, s, self, PLACE_PEERS, NULL, e) != TX_OK ||
+        plan_port(p, s, self, PLACE_PEERS, s->options->peer_listen, e) != TX_OK ||
         plan_port(p, s, self, PLACE_AGENT, s->options->agent_listen, e) != TX_OK)
         return e->code;
     snprintf(p->address, sizeof p->address, "%.*s", ADDRESS_LIMIT, advertised(p, PLACE_CLIENTS));
@@ -130,7 +126,7 @@ static bool is_running_in_group(const struct setup *s)
     bool is_empty;
 
     setup_read_setting(s, "txcoordd.conf", "listen", listen, &ignored);
-    if (is_wildcard(listen))
+    if (local_node_is_wildcard(listen))
         snprintf(listen, sizeof listen, "tcp://127.0.0.1:%u", machines_port_of(listen));
     setup_init_access(s, s->arguments, listen, &node);
     return members_identify(&node.arguments, listen, &is_empty) != 0 && !is_empty;

@@ -11,7 +11,7 @@ struct place {
     char listen[PLACE_PORTS][SETUP_TEXT_SIZE];
     char advertise[PLACE_PORTS][SETUP_TEXT_SIZE]; /* "": not set */
     char address[MACHINE_ADDRESS_SIZE];           /* where clients reach the coordinator */
-    bool has_peers;                               /* the settings already had peer_listen */
+    bool was_member;                              /* the node has run with peer_listen before */
 };
 
 /* Keeps the addresses that the options or the settings choose, and refuses those that no other machine could

@@ -27,7 +27,8 @@ static int open_member(struct saving *v, const struct arguments *a, struct tx_er
     struct setup *s = &v->setup;
 
     if (o->group != NULL || o->join != NULL || o->replace || o->n_databases > 0 || o->applications != NULL ||
-        o->admin != NULL || o->print_sql || o->listen != NULL || o->agent_listen != NULL)
+        o->admin != NULL || o->print_sql || o->listen != NULL || o->peer_listen != NULL ||
+        o->agent_listen != NULL)
         return err_set(e, TX_EINVAL,
                        "--save changes nothing. Leave out setup's other options, except --directory");
     if (setup_begin(s, a, e) != TX_OK || setup_open_directory(s, e) != TX_OK ||

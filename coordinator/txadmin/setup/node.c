@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "coordinator/txadmin/local_node.h"
 #include "coordinator/txadmin/setup/setup.h"
 #include "libtx/shared/util/durable.h"
 
@@ -70,18 +71,20 @@ static int open_node_directory(struct setup *s, const char *given, struct tx_err
     return setup_check_text("the directory's path", path, e);
 }
 
-int setup_find_configuration(const struct setup *s, const char *const *signs, bool *is_configured,
+int setup_find_configuration(const struct setup *s, const char *const *signs, const char **found,
                              struct tx_error *e)
 {
     char value[SETUP_TEXT_SIZE] = "";
     int rc = TX_OK;
 
-    for (size_t i = 0; rc == TX_OK && signs[i] != NULL; i++) {
+    *found = NULL;
+    for (size_t i = 0; rc == TX_OK && *found == NULL && signs[i] != NULL; i++) {
         rc = setup_read_setting(s, "txcoordd.conf", signs[i], value, e);
         if (rc == TX_OK)
             rc = setup_read_setting(s, "txagentd.conf", signs[i], value, e);
+        if (*value != '\0')
+            *found = signs[i];
     }
-    *is_configured = *value != '\0';
     return rc;
 }
 
@@ -101,19 +104,19 @@ static bool has_keys_line(const struct setup *s, const char *text)
 
 static int refuse_foreign_node(const struct setup *s, struct tx_error *e)
 {
-    static const char *const signs[] = {"identity", "insecure", "coordinators", "peer_listen", NULL};
-    bool is_configured;
+    static const char *const signs[] = {"identity", "insecure", "coordinators", NULL};
+    const char *sign;
 
     if (has_keys_line(s, KEYS_FIRST_LINE))
         return TX_OK;
-    if (setup_find_configuration(s, signs, &is_configured, e) != TX_OK)
+    if (setup_find_configuration(s, signs, &sign, e) != TX_OK)
         return e->code;
-    if (is_configured || setup_has_file(s, "keys"))
-        return err_set(e, TX_EREFUSED,
-                       "%s was configured by hand, so setup leaves it alone. To add a database, see "
-                       "operations/resources.md in the manual",
-                       s->directory);
-    return TX_OK;
+    if (sign == NULL && !setup_has_file(s, "keys"))
+        return TX_OK;
+    return err_set(e, TX_EREFUSED,
+                   "%s was configured by hand: it has the %s \"%s\". So setup leaves it alone. To add a "
+                   "database, see operations/resources.md in the manual",
+                   s->directory, sign != NULL ? "setting" : "file", sign != NULL ? sign : "keys");
 }
 
 /* Fails if a daemon's key is gone but the keys file remains, as after purging that daemon's Debian package. */
@@ -285,7 +288,7 @@ int setup_create_keys(const struct setup *s, struct tx_error *e)
     if (setup_has_file(s, "keys"))
         return TX_OK;
     if (setup_make_points_directory(s, e) != TX_OK || configure_new_node(s, e) != TX_OK ||
-        setup_plan_backups(s, e) != TX_OK)
+        setup_plan_group(s, e) != TX_OK || setup_plan_backups(s, e) != TX_OK)
         return e->code;
     fprintf(s->progress, "Creating keys in %s\n", s->directory);
     if (provide_key(s, "node1.key", s->coordinator, node, e) != TX_OK ||
@@ -362,16 +365,31 @@ int setup_configure_paths(const struct setup *s, const char *node_key, struct tx
     return rc;
 }
 
+/* Gives an agent without `coordinators` the address that the operator has set in the coordinator's file. */
+static int point_agent_at_node(const struct setup *s, struct tx_error *e)
+{
+    char path[PATH_MAX], address[LOCAL_NODE_ADDRESS_SIZE], present[SETUP_TEXT_SIZE] = "";
+    int rc = setup_read_setting(s, "txagentd.conf", "coordinators", present, e);
+
+    local_node_find(setup_path(s, "txcoordd.conf", path), address);
+    if (rc != TX_OK || *present != '\0' || strcmp(address, TXADMIN_DEFAULT_COORDINATOR) == 0)
+        return rc;
+    return setup_write_setting(s, "txagentd.conf", "coordinators", address, e);
+}
+
 int setup_configure_daemons(const struct setup *s, struct tx_error *e)
 {
     const struct setup_setting addresses[] = {
         {"txcoordd.conf", "listen", s->options->listen},
+        {"txcoordd.conf", "peer_listen", s->options->peer_listen},
         {"txagentd.conf", "coordinators", s->options->listen},
         {"txagentd.conf", "listen", s->options->agent_listen},
     };
     int rc = setup_configure_paths(s, "node1.key", e);
 
-    return rc == TX_OK ? setup_write_settings(s, addresses, sizeof addresses / sizeof *addresses, e) : rc;
+    if (rc == TX_OK)
+        rc = setup_write_settings(s, addresses, sizeof addresses / sizeof *addresses, e);
+    return rc == TX_OK ? point_agent_at_node(s, e) : rc;
 }
 
 int setup_write_resource(const struct setup *s, const struct setup_database *d, const char *user,

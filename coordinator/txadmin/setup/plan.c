@@ -145,9 +145,9 @@ static int read_applications(struct setup *s, struct tx_error *e)
 
 static int check_addresses(const struct setup_options *o, struct tx_error *e)
 {
-    const char *const addresses[] = {o->listen, o->agent_listen};
+    const char *const addresses[] = {o->listen, o->peer_listen, o->agent_listen};
 
-    for (size_t i = 0; i < 2; i++) {
+    for (size_t i = 0; i < sizeof addresses / sizeof *addresses; i++) {
         if (addresses[i] != NULL && setup_check_text("an address", addresses[i], e) != TX_OK)
             return TX_EINVAL;
     }

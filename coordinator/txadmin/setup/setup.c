@@ -105,7 +105,8 @@ static bool changes_only_choices(const struct setup *s)
     const struct setup_options *o = s->options;
 
     return (o->witness != NULL || o->tls != NULL) && setup_has_file(s, "keys") && o->n_databases == 0 &&
-           o->applications == NULL && o->listen == NULL && o->agent_listen == NULL && !o->print_sql;
+           o->applications == NULL && o->listen == NULL && o->peer_listen == NULL && o->agent_listen == NULL &&
+           !o->print_sql;
 }
 
 static enum exit_status change_witness(const struct setup *s, const struct arguments *a)

@@ -227,8 +227,9 @@ int setup_write_settings(const struct setup *s, const struct setup_setting *sett
 bool setup_find_user(const char *name, struct setup_owner *out);
 /* Finds the directory and the users. Refuses if another setup is working there. */
 int setup_open_directory(struct setup *s, struct tx_error *e);
-/* Finds out whether either daemon has one of the settings in `signs`, which ends with NULL. */
-int setup_find_configuration(const struct setup *s, const char *const *signs, bool *is_configured,
+/* Sets *found to the first of the settings in `signs` that either daemon has, or to NULL. `signs` ends with
+ * NULL. */
+int setup_find_configuration(const struct setup *s, const char *const *signs, const char **found,
                              struct tx_error *e);
 /* Calls setup_open_directory(), and refuses a node that setup did not create. */
 int setup_open_node(struct setup *s, struct tx_error *e);
@@ -278,6 +279,12 @@ void setup_start_backups(const struct setup *s);
 int setup_demand_restart(const struct setup *s, struct tx_error *e);
 /* Starts the coordinator. Restarts a running one if that was demanded, or if `restart` is set. */
 int setup_start_coordinator(const struct setup *s, bool restart, struct tx_error *e);
+/* Records that the node is new, until setup_create_group() has succeeded, even in a later run. */
+int setup_plan_group(const struct setup *s, struct tx_error *e);
+bool setup_is_group_planned(const struct setup *s);
+/* If that is planned, creates the group on the running coordinator. Any other empty node has lost its data, and
+ * must wait for the operator. Prints any error. */
+enum exit_status setup_create_group(const struct setup *s, const struct arguments *node);
 /* Prints the error, and returns its exit status. */
 enum exit_status setup_failed(const struct arguments *a, const struct tx_error *e);
 /* Returns the key's item in the group's list of keys, or NULL. */

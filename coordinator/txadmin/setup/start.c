@@ -1,4 +1,5 @@
 /* start: starts a node's daemons, and waits until the agent has tried its databases. */
+#include <errno.h>
 #include <poll.h>
 #include <string.h>
 #include <unistd.h>
@@ -8,8 +9,10 @@
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
 #include "coordinator/txadmin/setup/setup.h"
+#include "libtx/shared/util/durable.h"
 
 #define RESTART_FILE ".setup-restart"
+#define NEW_GROUP_FILE ".setup-new-group"
 
 enum { LIST_POLL_MS = 100 };
 
@@ -163,6 +166,39 @@ int setup_start_coordinator(const struct setup *s, bool restart, struct tx_error
     return rc;
 }
 
+int setup_plan_group(const struct setup *s, struct tx_error *e)
+{
+    return setup_write_file(s, NEW_GROUP_FILE, "", 0644, SETUP_SAME_OWNER, e);
+}
+
+bool setup_is_group_planned(const struct setup *s)
+{
+    return setup_has_file(s, NEW_GROUP_FILE);
+}
+
+enum exit_status setup_create_group(const struct setup *s, const struct arguments *node)
+{
+    char path[PATH_MAX];
+    enum exit_status status;
+    struct tx_error e;
+    cJSON *answer;
+
+    if (!setup_is_group_planned(s))
+        return EXIT_DONE;
+    status = request_ask(node, request_question("nodes"), &answer);
+    if (status != EXIT_DONE)
+        return status;
+    if (cJSON_GetArraySize(json_member(answer, "nodes")) == 0) /* an interrupted run may have created it */
+        status = request_run(node, request_question("node_init"));
+    cJSON_Delete(answer);
+    if (status != EXIT_DONE)
+        return status;
+    if (unlink(setup_path(s, NEW_GROUP_FILE, path)) == 0 && durable_try_sync_name(path) == 0)
+        return EXIT_DONE;
+    err_set(&e, TX_EIO, "cannot remove %s: %s", path, strerror(errno));
+    return setup_failed(node, &e);
+}
+
 void setup_init_access(const struct setup *s, const struct arguments *a, const char *coordinators,
                        struct setup_access *out)
 {
@@ -178,12 +214,14 @@ void setup_init_access(const struct setup *s, const struct arguments *a, const c
 
 enum exit_status setup_start_node(struct setup *s, const struct arguments *a, struct setup_access *out)
 {
+    enum exit_status status;
     struct tx_error e;
 
     setup_init_access(s, a, TXADMIN_DEFAULT_COORDINATOR, out);
     if (setup_read_setting(s, "txagentd.conf", "coordinators", out->address, &e) != TX_OK ||
         setup_read_resources(s, &e) != TX_OK ||
-        setup_start_coordinator(s, s->options->listen != NULL, &e) != TX_OK)
+        setup_start_coordinator(s, s->options->listen != NULL || s->options->peer_listen != NULL, &e) != TX_OK)
         return setup_failed(a, &e);
-    return setup_start_agent(s, &out->arguments);
+    status = setup_create_group(s, &out->arguments);
+    return status == EXIT_DONE ? setup_start_agent(s, &out->arguments) : status;
 }

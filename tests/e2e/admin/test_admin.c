@@ -476,8 +476,18 @@ TEST(test_a_lost_data_directory_is_reported)
     leave_in_doubt(id);
     world_process_kill(kit.coordinator);
     assert_int_equal(rename(data, away), 0);
+    world_process_start(kit.coordinator, NULL);
+    world_process_await(kit.coordinator, "mount its disk or restore a backup", KIT_SETTLE_MS);
+    world_process_await(kit.coordinator, "event=earlier_group", KIT_SETTLE_MS);
+    assert_admin(WORLD_ARGS("sessions"), REFUSED, "txadmin node init|mount its disk or restore a backup");
+    assert_admin(WORLD_ARGS("node", "init"), REFUSED, "programs of an earlier group");
+    /* The operator insists on a new group, while the agents are out of reach. */
+    for (int i = 0; i < 2; i++)
+        world_process_signal(kit.agent[i], SIGSTOP);
+    world_process_kill(kit.coordinator);
     world_process_start_ready(kit.coordinator, NULL);
-    world_process_await(kit.coordinator, "event=founded", KIT_SETTLE_MS);
+    for (int i = 0; i < 2; i++)
+        world_process_signal(kit.agent[i], SIGCONT);
     world_process_await(kit.coordinator, "event=other_group", KIT_SETTLE_MS);
     assert_admin(WORLD_ARGS("doctor"), FINDINGS, "another group|bring the data back");
     for (int i = 0; i < 2; i++) {

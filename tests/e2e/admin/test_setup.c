@@ -175,8 +175,8 @@ TEST(test_mistakes_change_nothing)
 TEST(test_a_node_made_by_hand_is_refused)
 {
     assert_command("mkdir -m 700 own; echo 'identity = x' >own/txagentd.conf; setup --directory own", 1,
-                   "configured by hand");
-    assert_command("mv own/txagentd.conf own/keys; setup --directory own", 1, "configured by hand");
+                   "configured by hand: it has the setting \"identity\"");
+    assert_command("mv own/txagentd.conf own/keys; setup --directory own", 1, "it has the file \"keys\"");
 }
 
 TEST(test_failed_sql_configures_nothing)
@@ -227,6 +227,22 @@ TEST(test_a_first_run_keeps_a_chosen_silence_timeout)
                    "printf 'silence_timeout = 0s\\r\\n' >>chosen/txcoordd.conf;"
                    "add \"a postgresql $A\" --print-sql; echo \"[$(grep ^silence chosen/txcoordd.conf)]\"",
                    0, "[silence_timeout = 0s]");
+}
+
+/* The operator has chosen both addresses before the first run. No variable names the coordinator. */
+TEST(test_a_node_with_chosen_addresses_waits_after_it_has_lost_its_disk)
+{
+    assert_command(
+        "unset ASSENT_COORDINATORS; export ASSENT_KEYS=$PWD/lone/keys ASSENT_IDENTITY=$PWD/lone/ops.key;"
+        "trap 'kill $(cat lone/tx*d.pid)' EXIT; mkdir -m 700 lone;"
+        "printf '%s\\r\\n' \"listen = ipc://$PWD/c\" \"peer_listen = ipc://$PWD/p\" >lone/txcoordd.conf;"
+        "lone() { txadmin setup --directory lone --agent-listen none \"$@\"; };"
+        "lone --applications app --database \"a postgresql $A user=postgres\" --print-sql >/dev/null;"
+        "sed -i s/passfile.*/\\\"/ lone/txagentd.conf;"
+        "lone || :; txadmin key list | grep -q agent1; sed -i /^peer_listen/d lone/txcoordd.conf;"
+        "read pid <lone/txcoordd.pid; kill $pid; tail --pid=$pid -s 0.05 -f /dev/null; mv lone/data disk;"
+        "lone && exit 9; test ! -e lone/data/meta; echo waits",
+        0, "mount its disk or restore a backup\nwaits");
 }
 
 TEST(test_a_second_run_adds_a_database)

@@ -230,7 +230,7 @@ TEST(test_daemons_wait_for_their_own_names, .set_up = no_fixture, .tear_down = n
         world_process_await(p, "event=unresolved", KIT_SETTLE_MS);
         snprintf(line, sizeof line, "10.77.0.%d late.test\n", HOSTS + 1 + i);
         publish(line);
-        world_process_await(p, "event=ready", KIT_SETTLE_MS);
+        world_process_await_ready(p);
         assert_int_equal(world_process_stop(p), 0);
         publish("");
     }

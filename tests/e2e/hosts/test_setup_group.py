@@ -48,6 +48,26 @@ def test_short_way_from_nothing(three):
     assert m2.voters() == [1, 2, 3]
 
 
+def test_a_group_on_chosen_addresses(three):
+    m1, m2, m3 = three
+
+    def options(name):
+        address = f"tcp://{address_of(name)}"
+        return f"--listen {address}:7401 --peer-listen {address}:7402 --agent-listen {address}:7501"
+
+    m1.run(f"""mkdir -m 700 "$node"; host={address_of('m1')}
+               printf '%s\\n' "listen = tcp://$host:7401" "peer_listen = tcp://$host:7402" >"$node/txcoordd.conf"
+               echo "listen = tcp://$host:7501" >"$node/txagentd.conf" """)
+    m1.setup(f"{GROUP} {BANKS}")
+    m2.join(m1, arguments=options("m2"))
+    m3.join(m1)
+    m3.join(m1, arguments=options("m3"))  # a member moves from all addresses to one
+    assert m1.voters() == [1, 2, 3] and m1.agents("bank_a") == 3
+    for name, host in zip(("m1", "m2", "m3"), three):
+        listeners = {line.split()[3] for line in host.run("ss -Hltn").splitlines()}
+        assert listeners == {f"{address_of(name)}:{port}" for port in (7401, 7402, 7501)}
+
+
 def test_short_refusals_change_nothing(new_hosts):
     m1, = new_hosts("m1")
     for arguments, message in [

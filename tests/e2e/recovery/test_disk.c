@@ -220,7 +220,7 @@ TEST(test_open_files)
 
     assert_refuses_limit(start_limited("few_files", "ulimit -n 40"), "limit of open files", "LimitNOFILE");
     p = start_limited("more_files", "ulimit -Sn 40 && ulimit -Hn 400");
-    world_process_await(p, "event=ready", KIT_SETTLE_MS);
+    world_process_await_ready(p);
     assert_int_equal(open_files_limit(p), 400);
     assert_int_equal(world_process_stop(p), 0);
 }

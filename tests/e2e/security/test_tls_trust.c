@@ -179,7 +179,8 @@ static struct world_process *start_node_with_own_files(const char *name)
                                          world_tls_file(w, name, "crt", paths[1]), "--tls-key",
                                          world_tls_file(w, name, "key", paths[2])));
 
-    world_process_start_ready(node, NULL);
+    world_process_start(node, NULL);
+    world_process_await(node, "event=waiting", KIT_SETTLE_MS);
     return node;
 }
 

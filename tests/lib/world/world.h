@@ -106,7 +106,10 @@ struct world_process *world_process_new(struct world *w, const char *name, const
 void world_process_set_program(struct world_process *p, const char *path);
 /* `env` is an extra environment variable, such as "ASSENT_CRASH=agent.prepared=kill", or NULL. */
 void world_process_start(struct world_process *p, const char *env);
-/* Starts the process and waits until it has logged event=ready. */
+/* Waits until the process has logged event=ready. If it is a single coordinator without data, first runs
+ * txadmin node init, as its log advises. */
+void world_process_await_ready(struct world_process *p);
+/* Starts the process, and calls world_process_await_ready(). */
 void world_process_start_ready(struct world_process *p, const char *env);
 /* Waits until the process has logged `text` since its last start. */
 void world_process_await(struct world_process *p, const char *text, unsigned timeout_ms);
@@ -146,6 +149,8 @@ struct world_process *world_coordinator_new(struct world *w, const char *name, c
  * or to be added at the address world_node_peer(). If `listed` is set, ASSENT_COORDINATORS includes it. */
 struct world_process *world_node_new(struct world *w, unsigned id, bool listed, const char *const *flags);
 const char *world_node_peer(const struct world *w, unsigned id);
+/* Creates a group on the waiting coordinator at this address. */
+void world_node_init(struct world *w, const char *address);
 /* Starts the node as the first member of a new group, and waits until it is ready. */
 void world_node_begin(struct world *w, struct world_process *node, unsigned id);
 /* Starts a stopped node from this backup, with an empty data directory, and waits until it is ready. Later

@@ -250,16 +250,25 @@ unsigned world_resources_up(struct world *w, const char *const *names)
 
 /* Groups */
 
+static void change_group(struct world *w, const char *const *args)
+{
+    struct world_output o = world_admin(w, args);
+
+    if (o.code != 0)
+        world_fail(w, "node %s %s %s: %s", args[1], args[2], args[3], o.error);
+    world_output_release(&o);
+}
+
+void world_node_init(struct world *w, const char *address)
+{
+    change_group(w, WORLD_ARGS("node", "init", "--coordinators", address));
+}
+
 static void join(struct world *w, struct world_process *node, const char *const *args)
 {
-    struct world_output o;
-
     world_process_start(node, NULL);
     world_process_await(node, "event=waiting", JOIN_MS);
-    o = world_admin(w, args);
-    if (o.code != 0)
-        world_fail(w, "%s: %s: %s", world_process_name(node), args[1], o.error);
-    world_output_release(&o);
+    change_group(w, args);
     world_process_await(node, "event=ready", JOIN_MS);
 }
 

@@ -275,10 +275,37 @@ void world_process_await(struct world_process *p, const char *text, unsigned tim
     }
 }
 
+/* Only a single coordinator logs this. The address for txadmin follows. */
+#define NEW_NODE_ADVICE "If it is new, run: txadmin --coordinators="
+
+static bool has_started(void *process)
+{
+    return world_process_logged(process, "event=ready") || world_process_logged(process, NEW_NODE_ADVICE) ||
+           !world_process_running(process);
+}
+
+void world_process_await_ready(struct world_process *p)
+{
+    char address[WORLD_PATH_SIZE] = "", *log;
+    const char *advice;
+
+    world_wait(READY_MS, has_started, p);
+    log = world_process_output(p);
+    advice = strstr(log, NEW_NODE_ADVICE);
+    if (advice != NULL && strstr(log, "event=ready") == NULL) {
+        advice += strlen(NEW_NODE_ADVICE);
+        snprintf(address, sizeof address, "%.*s", (int)strcspn(advice, " "), advice);
+    }
+    free(log);
+    if (*address != '\0')
+        world_node_init(p->world, address);
+    world_process_await(p, "event=ready", READY_MS);
+}
+
 void world_process_start_ready(struct world_process *p, const char *env)
 {
     world_process_start(p, env);
-    world_process_await(p, "event=ready", READY_MS);
+    world_process_await_ready(p);
 }
 
 static bool has_ended(void *arg)

@@ -107,7 +107,6 @@ TEST(claim_on_an_empty_node_expires)
     jump(1);
     assert_int_equal(replog_bootstrap(node(), &e), TX_OK);
     assert_int_equal(net_wait_leader(&net), 1);
-    assert_false(was_logged("founded"));
     net_close(&net);
 }
 
@@ -120,7 +119,6 @@ TEST(defaults)
     o->segment_bytes = 1 << 20;
     o->bootstrap = true;
     net_start(&net, 1);
-    assert_true(was_logged("founded"));
     assert_int_equal(node()->raft.election_timeout, 500);
     assert_int_equal(node()->raft.heartbeat_timeout, 50);
     assert_int_equal(node()->raft.install_snapshot_timeout, 2000);
