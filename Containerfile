@@ -20,6 +20,6 @@ LABEL org.opencontainers.image.title="Assent" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}"
-ENV PATH=/usr/local/sbin:/usr/local/bin
+ENV PATH=/usr/local/sbin:/usr/local/bin ASSENT_BACKUP_DIR=/var/backups/assent
 USER 10001:10001
 CMD ["txadmin", "--help"]

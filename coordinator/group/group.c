@@ -8,7 +8,6 @@
 #include <sys/param.h>
 
 #include "coordinator/auth/authenticate.h"
-#include "coordinator/group/backup_watch.h"
 #include "coordinator/group/handover.h"
 #include "coordinator/group/notes.h"
 #include "coordinator/group/state.h"
@@ -102,10 +101,11 @@ static bool on_greeted(void *ctx, const struct peer_greeting *p)
     }
     n->heard_ms = uv_now(g->loop);
     n->greeted = true;
+    n->greeted_ms = n->heard_ms;
     if (n->backup_greetings > 0)
         n->backup_greetings--;
     else
-        n->backup_s = 0;
+        n->backup = (struct group_backup){0};
     node_set_stored(n, p->last_index);
     snprintf(n->address, sizeof n->address, "%s", p->address);
     leader_set_node_address(g->leader, n->heard_ms, p->id, p->clients);
@@ -237,7 +237,7 @@ static void group_on_timer(uv_timer_t *timer)
     if (status.is_behind)
         return; /* a greeting would draw the others' messages away from the original node */
     notes_send_tls(g, &tls);
-    notes_send_backup_time(g);
+    notes_send_backup(g);
     for (size_t i = 0; i < g->n; i++) {
         if (g->nodes[i].id != g->options.node_id)
             greet(g, &status, g->nodes[i].id, g->nodes[i].address);
@@ -347,9 +347,24 @@ bool group_is_less_fit(const struct group *g, const struct group_node *n)
     return *n->tls.error != '\0' && *group_get_own_tls(g).error == '\0';
 }
 
-uint64_t group_get_backup_s(const struct group *g, const struct group_node *n)
+void group_set_own_backup(struct group *g, const struct group_backup *backup)
 {
-    return n->id == g->options.node_id ? backup_watch_get_newest_s() : n->backup_s;
+    g->backup = *backup;
+}
+
+const struct group_backup *group_get_backup(const struct group *g, const struct group_node *n)
+{
+    return n == NULL || n->id == g->options.node_id ? &g->backup : &n->backup;
+}
+
+bool group_find_stored_index(const struct group *g, uint64_t id, uint64_t *index)
+{
+    const struct group_node *n = group_find(g, id);
+
+    if (n == NULL || n->greeted_ms == 0 || uv_now(g->loop) - n->greeted_ms > 3 * GROUP_GREET_MS)
+        return false;
+    *index = n->last_index;
+    return true;
 }
 
 bool group_is_listening(const struct group *g)

@@ -19,6 +19,7 @@ enum {
     GROUP_GREET_MS = 250,
     GROUP_STALL_MS = 5000, /* see group_is_stalled() */
     GROUP_TLS_ERROR_SIZE = sizeof(struct tx_error){0}.msg,
+    GROUP_BACKUP_PATH_SHOWN = 120, /* bytes of a directory's path in struct group_backup */
 };
 
 struct group;
@@ -45,6 +46,14 @@ struct group_tls {
     char files_error[GROUP_TLS_ERROR_SIZE]; /* why its changed files are not in use; "": they are */
 };
 
+/* The state of a node's daily backup */
+struct group_backup {
+    bool is_on;
+    uint64_t time_s; /* Unix time of the last backup since the node's start; 0: none */
+    /* The directory, and why the last attempt has failed; "": it has not. */
+    char error[GROUP_BACKUP_PATH_SHOWN + 2 + sizeof(struct tx_error){0}.msg];
+};
+
 struct group_node {
     uint64_t id;
     char address[ADDRESS_LIMIT + 1]; /* where other nodes reach this one */
@@ -52,16 +61,17 @@ struct group_node {
     bool moved;          /* this node has a new address, and the group's configuration still has the old one */
     uint64_t heard_ms;   /* uv_now() when the node last sent anything; 0: never */
     bool greeted;        /* the node has sent a greeting, so `last_index` is valid */
+    uint64_t greeted_ms; /* uv_now() at another node's latest greeting */
     uint64_t last_index; /* the last entry on the node's disk, from its latest greeting */
     /* For how many rounds of greetings the node has been up and behind, without storing an entry. */
     unsigned stalled_rounds;
     /* Where an old copy of the node has started, and when it last reported that; "": nowhere. */
     char copy_address[ADDRESS_LIMIT + 1];
     uint64_t copy_ms;
-    bool has_reported_tls;     /* `tls` is valid */
-    struct group_tls tls;      /* from the node's latest report */
-    uint64_t backup_s;         /* Unix time of the newest backup that another node has reported; 0: none */
-    unsigned backup_greetings; /* for how many more of the node's greetings `backup_s` stays valid */
+    bool has_reported_tls;      /* `tls` is valid */
+    struct group_tls tls;       /* from the node's latest report */
+    struct group_backup backup; /* from another node's latest report */
+    unsigned backup_greetings;  /* for how many more of the node's greetings `backup` stays valid */
 };
 
 /* Opens the socket for other nodes. Errors: TX_EINVAL, TX_EIO (peer_listen cannot be used), TX_ENOMEM. */
@@ -97,8 +107,13 @@ bool group_is_less_fit(const struct group *g, const struct group_node *n);
 /* If callers refuse the certificate of some other node, returns a voter with a good one. Otherwise, or if there
  * is none, returns 0, which lets replog_transfer() choose. */
 uint64_t group_find_successor(const struct group *g);
-/* Returns the Unix time of the newest backup on the node's machine, or 0 if the node reports none. */
-uint64_t group_get_backup_s(const struct group *g, const struct group_node *n);
+
+void group_set_own_backup(struct group *g, const struct group_backup *backup);
+/* Returns the state of the node's daily backup. NULL stands for this node. Borrowed until the next turn of the
+ * loop. */
+const struct group_backup *group_get_backup(const struct group *g, const struct group_node *n);
+/* Finds the last entry on another node's disk. Returns false unless that node has just sent a greeting. */
+bool group_find_stored_index(const struct group *g, uint64_t id, uint64_t *index);
 
 /* Whether peer_listen is set. Without it, no other node can join. */
 bool group_is_listening(const struct group *g);

@@ -5,14 +5,13 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/group/backup_watch.h"
 #include "coordinator/group/state.h"
 #include "libtx/shared/net/server/listener.h"
 #include "libtx/shared/util/log.h"
 
 enum {
     GROUP_GREETINGS = 4,        /* a node sends its key lists (enum group_note) with every fourth greeting */
-    GROUP_BACKUP_GREETINGS = 4, /* after this many greetings without NOTE_BACKUP, a node has no backup */
+    GROUP_BACKUP_GREETINGS = 4, /* after this many greetings without NOTE_BACKUP, a node takes no backups */
 };
 
 /* The type of a note (a non-Raft message between nodes). A note begins with the sender's group id and log id,
@@ -25,7 +24,7 @@ enum group_note {
     NOTE_BID = 5,             /* the term, and a follower's bid for the lead; see handover.h */
     NOTE_TLS =
         6, /* the sender's struct group_tls (u8, u64, 2 strings); precedes its greetings, if it has a key */
-    NOTE_BACKUP = 7,  /* Unix time of the sender's newest backup (u64); precedes each greeting, if it has one */
+    NOTE_BACKUP = 7,  /* the sender's struct group_backup (u64, string); precedes each greeting, if it is on */
     NOTE_HISTORY = 8, /* a message of history/copy.c */
 };
 
@@ -80,11 +79,13 @@ static void take_tls_note(struct group_node *n, struct cur *c)
 
 static void take_backup_note(struct group_node *n, struct cur *c)
 {
-    uint64_t backup_s = cur_u64(c);
+    uint64_t time_s = cur_u64(c);
+    const char *error = cur_str_required(c, sizeof n->backup.error - 1);
 
     if (!cur_done(c))
         return;
-    n->backup_s = backup_s;
+    n->backup = (struct group_backup){.is_on = true, .time_s = time_s};
+    snprintf(n->backup.error, sizeof n->backup.error, "%s", error);
     n->backup_greetings = GROUP_BACKUP_GREETINGS;
 }
 
@@ -211,15 +212,15 @@ void notes_send_tls(struct group *g, const struct group_tls *own)
     note_end(g, &out);
 }
 
-void notes_send_backup_time(struct group *g)
+void notes_send_backup(struct group *g)
 {
-    uint64_t backup_s = backup_watch_get_newest_s();
     struct buf out;
 
-    if (backup_s == 0)
+    if (!g->backup.is_on)
         return;
     note_begin(g, &out, NOTE_BACKUP);
-    buf_put_u64(&out, backup_s);
+    buf_put_u64(&out, g->backup.time_s);
+    buf_put_str(&out, g->backup.error);
     note_end(g, &out);
 }
 

@@ -1,5 +1,5 @@
 /* notes: the messages between nodes that are neither Raft's nor greetings. They carry lists of keys, the state
- * of TLS, the time of the newest backup, bids for the lead, files of the history, and reports of an old copy or
+ * of TLS and of the daily backup, bids for the lead, files of the history, and reports of an old copy or
  * a pending restore. Only group.c uses this header. */
 #ifndef ASSENT_GROUP_NOTES_H
 #define ASSENT_GROUP_NOTES_H
@@ -15,7 +15,7 @@ bool notes_take(void *ctx, uint64_t from, const uint8_t *key, const void *data, 
 void notes_send_keys(struct group *g);
 void notes_send_tls(struct group *g, const struct group_tls *own);
 /* Call this before each round of greetings, because a node forgets its content otherwise. */
-void notes_send_backup_time(struct group *g);
+void notes_send_backup(struct group *g);
 /* Keeps the followers from refusing their files "old-image" while the restore waits for another node. */
 void notes_send_pending_restore(struct group *g);
 /* Sends a follower's bid to the leader alone; see handover.h. */

@@ -25,6 +25,7 @@ struct group {
     bool is_restore_pending;    /* NOTE_PENDING_RESTORE has arrived */
     struct group_node stranger; /* the last node that has greeted this one without being a member; id 0: none */
     struct handover handover;
+    struct group_backup backup; /* of this node */
 };
 
 /* Like group_find(), for a caller that changes the node. */

@@ -11,7 +11,6 @@
 #include <time.h>
 
 #include "coordinator/admin/request.h"
-#include "coordinator/group/backup_watch.h"
 #include "coordinator/leader/txn/suspects.h"
 #include "coordinator/leader/view/agents.h"
 #include "coordinator/wal/snapshot.h"
@@ -228,10 +227,12 @@ static void scrape_history(struct scrape *s, const struct history *h)
                   "1 if this node cannot write its history.");
 }
 
-static void scrape_backup(struct scrape *s)
+static void scrape_backup(struct scrape *s, const struct group_backup *backup)
 {
-    scrape_time(s, "assent_backup_time_seconds", (int64_t)backup_watch_get_newest_s(),
-                "Unix time of the newest backup that assent-backup.timer has left on this machine.");
+    scrape_time(s, "assent_backup_time_seconds", (int64_t)backup->time_s,
+                "Unix time of this node's last daily backup.");
+    scrape_number(s, "assent_backup_failing", *backup->error != '\0',
+                  "1 if this node's last daily backup has failed.");
 }
 
 /* Transactions */
@@ -440,7 +441,7 @@ static void node_serve_metrics(void *arg, const struct http_request *request)
     scrape_peers(&s, group_traffic(m->with.group));
     scrape_log(&s, &log, &m->disk.usage);
     scrape_history(&s, m->with.history);
-    scrape_backup(&s);
+    scrape_backup(&s, group_get_backup(m->with.group, NULL));
     scrape_step(&s, "log_append", &m->log_append);
     scrape_decisions(&s, m->with.leader);
     scrape_ledger(&s, leader_ledger(m->with.leader));

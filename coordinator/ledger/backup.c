@@ -79,13 +79,15 @@ static int open_ledger(const struct backup *b, struct ledger **l, struct tx_erro
 }
 
 /* A backup that cannot be restored must be refused now, before the new group's log begins. */
-static int try_restore(const struct backup *b, const char *path, struct tx_error *e)
+static int try_restore(struct backup *b, const char *path, struct tx_error *e)
 {
     struct ledger *l;
     int rc = open_ledger(b, &l, e);
 
     if (rc == TX_OK && !ledger_may_begin(l))
         rc = err_set(e, TX_ECORRUPT, "its counters are out of range");
+    if (rc == TX_OK)
+        b->generation = ledger_generation(l);
     ledger_free(l);
     return rc == TX_OK ? rc : err_wrap(e, rc, "%s", path);
 }

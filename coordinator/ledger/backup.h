@@ -19,6 +19,8 @@
 
 struct backup {
     uint64_t group, index;
+    uint64_t
+        generation; /* ledger_generation() of a backup that has been read; it orders backups before `index` */
     const uint8_t *ledger; /* borrowed from `file` */
     size_t len;
     const char *point;     /* the unique name of the backup's restore point; NULL for a plain backup */
@@ -28,7 +30,7 @@ struct backup {
 };
 
 void backup_make(const struct ledger *l, uint64_t index, struct buf *out);
-/* Encodes everything in `b` except `file`. */
+/* Encodes everything in `b` except `generation` and `file`. */
 void backup_write(const struct backup *b, struct buf *out);
 
 /* Reads and checks the whole file, including whether its snapshot can be restored. TX_EIO, TX_ECORRUPT,

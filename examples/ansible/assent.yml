@@ -121,8 +121,6 @@
     - name: Fetch a backup with the changes
       ansible.builtin.include_tasks: tasks/try_backup.yml
       when: inventory_hostname in _assent_saved_now[:1]
-    - name: Examine the daily backup
-      ansible.builtin.import_tasks: tasks/check_timer.yml
     - name: Examine the group
       ansible.builtin.include_tasks: tasks/doctor.yml
       when: _assent_is_inviter

@@ -360,14 +360,21 @@ groups:
           description: >-
             Replace the files that its settings tls_cert and tls_key name. The daemon needs no restart.
 
+      - alert: AssentBackupFailing
+        expr: assent_backup_failing == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot take its daily backup"
+          description: >-
+            "txadmin doctor" names the cause. The node tries again at least once a minute.
+
       - alert: AssentBackupOld
-        # The wait lets the timers catch up after all machines were off.
-        expr: time() - max by (job) (assent_backup_time_seconds) > 2 * 86400
+        expr: time() - assent_backup_time_seconds > 2 * 86400
         for: 1h
         labels:
           severity: warning
         annotations:
-          summary: The newest backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old
+          summary: The newest backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} old
           description: >-
-            Read "journalctl -u assent-backup" on the coordinators' machines, and check that assent-backup.timer runs.
-            If you have turned it off for good, move the files out of /var/backups/assent.
+            Run "txadmin doctor". A node takes no backup while it knows no leader, or has not caught up with it.

@@ -9,7 +9,7 @@
 static const struct group_node nodes[] = {
     {.id = 1, .address = "tcp://h:1", .voter = true, .heard_ms = 1000, .greeted = true, .last_index = 7},
     {.id = 2, .address = "tcp://h:2", .voter = true, .heard_ms = 900},
-    {.id = 3, .address = "tcp://h:3", .backup_s = 1}};
+    {.id = 3, .address = "tcp://h:3", .backup = {.is_on = true, .error = "full"}}};
 
 static struct {
     bool begun, outside;
@@ -190,9 +190,9 @@ WRAP(bool, group_alive, const struct group *g, const struct group_node *n)
     return at.begun ? n->id != 2 : __real_group_alive(g, n);
 }
 
-WRAP(uint64_t, group_get_backup_s, const struct group *g, const struct group_node *n)
+WRAP(const struct group_backup *, group_get_backup, const struct group *g, const struct group_node *n)
 {
-    return at.begun ? n->backup_s : __real_group_get_backup_s(g, n);
+    return at.begun ? &n->backup : __real_group_get_backup(g, n);
 }
 
 WRAP(const char *, group_state, const struct group *g, const struct group_node *n)

@@ -2,17 +2,16 @@
 #include "coordinator/txadmin/commands/save.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "coordinator/ledger/backup_file.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
 #include "libtx/client/requests/servers.h"
@@ -101,34 +100,6 @@ static bool may_replace(const char *path)
     return false;
 }
 
-/* Opens the file, and waits for its lock. Starts again if the lock's last owner has renamed or removed the
- * file. Goes on without a lock if the file system has none. */
-static int open_locked(const char *path)
-{
-    for (;;) {
-        int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-        struct stat opened, named;
-
-        if (fd < 0 || flock(fd, LOCK_EX) < 0 || fstat(fd, &opened) < 0)
-            return fd;
-        if (stat(path, &named) == 0 ? named.st_ino == opened.st_ino : errno != ENOENT)
-            return fd;
-        close(fd);
-    }
-}
-
-/* Opens a file that only its owner can read: the backup contains enough data to act in a client's session.
- * Returns NULL with errno set if that fails. */
-static FILE *open_private(const char *path)
-{
-    int fd = open_locked(path);
-    FILE *f = fd >= 0 && ftruncate(fd, 0) == 0 && fchmod(fd, 0600) == 0 ? fdopen(fd, "w") : NULL;
-
-    if (f == NULL && fd >= 0)
-        close(fd);
-    return f;
-}
-
 static enum exit_status save_rename(const char *part, const char *path)
 {
     if (rename(part, path) == 0)
@@ -161,7 +132,7 @@ enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg,
         return EXIT_USAGE;
     }
     snprintf(part, size, "%s.part", path);
-    f = open_private(part);
+    f = backup_file_open_part(part);
     if (f == NULL) {
         complain("%s: %s", part, strerror(errno));
         free(part);

@@ -83,6 +83,7 @@ static int configure_for_development(const struct dev *d, struct tx_error *e)
         {"txcoordd.conf", "http_public_metrics", strncmp(d->http_listen, "127.", 4) == 0 ? "true" : "false"},
         /* A browser outside a container does not come from its loopback address. */
         {"txcoordd.conf", "http_insecure_page", "true"},
+        {"txcoordd.conf", "daily_backup", "off"},
         {"txcoordd.conf", "log_level", "debug"},
         {"txcoordd.conf", "snapshot_clients", "*"},
     };

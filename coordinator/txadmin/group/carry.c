@@ -21,7 +21,7 @@
 /* Patterns for fnmatch() */
 #define OWN_SETTINGS                                                                                       \
     "@(node_id|name|weight|identity|keys|data_dir|audit_log|coordinators|*listen|*advertise|http_*|tls_*|" \
-    "restore*)"
+    "restore*|backup_dir)"
 #define OWN_FILES "@(|.*|*/*|keys|@(node*([0-9])|agent|ops|app).key|tx*d.*|group.env)"
 
 enum { FILE_LIMIT_BYTES = 1 << 20, HASH_SIZE = 2 * crypto_generichash_BYTES + 1 };

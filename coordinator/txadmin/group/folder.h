@@ -19,16 +19,13 @@
 /* The parent of the folders, in the node's directory. Purging the Debian packages removes it. */
 #define FOLDER_PARENT "join"
 
-/* This member is true if the folder's writer has assent-backup.timer on. A new machine then turns it on too. */
-#define FOLDER_BACKUP_TIMER "backup_timer"
-
 /* The keys of a machine. The name of each key but the last ends with the machine's number. */
 enum folder_key { FOLDER_NODE, FOLDER_AGENT, FOLDER_OPS, FOLDER_APP, FOLDER_KEYS };
 extern const char *const folder_key_names[FOLDER_KEYS];
 
 const char *folder_path(const struct setup *s, const char *host, char out[PATH_MAX]);
 bool folder_is_saved(const cJSON *content);
-/* Adds the version, the host and FOLDER_BACKUP_TIMER to the content. Replaces that host's folder atomically. */
+/* Adds the version and the host to the content. Replaces that host's folder atomically. */
 int folder_write(const struct setup *s, const char *host, cJSON *content, struct tx_error *e);
 /* The caller frees *content, also after an error. */
 int folder_read(const char *path, cJSON **content, struct tx_error *e);

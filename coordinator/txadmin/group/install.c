@@ -132,8 +132,6 @@ static int begin_node(const struct installation *in, struct tx_error *e)
     snprintf(name, sizeof name, "agent%s", in->node_id);
     if (!in->has_joined && (write_secrets(in, e) != TX_OK || setup_make_points_directory(s, e) != TX_OK))
         return e->code;
-    if (!in->has_joined && json_is_true(in->content, FOLDER_BACKUP_TIMER) && setup_plan_backups(s, e) != TX_OK)
-        return e->code;
     if (!in->keeps_settings && own_unpack(s, in->content, e) != TX_OK)
         return e->code;
     if (!s->options->replace && setup_read_setting(s, "txagentd.conf", "name", name, e) != TX_OK)

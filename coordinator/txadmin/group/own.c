@@ -18,7 +18,8 @@
 #define ADDRESS_SETTINGS "?(peer_|http_)@(listen|advertise)"
 #define AUTHORITY_SETTINGS "tls_@(ca|cert|key)"
 #define FILE_SETTINGS "@(http_@(token_file|tls_cert|tls_key)|" AUTHORITY_SETTINGS ")"
-#define SAVED_SETTINGS "@(weight|data_dir|audit_log|http_+([a-z_])|" AUTHORITY_SETTINGS "|" ADDRESS_SETTINGS ")"
+#define SAVED_SETTINGS \
+    "@(weight|data_dir|backup_dir|audit_log|http_+([a-z_])|" AUTHORITY_SETTINGS "|" ADDRESS_SETTINGS ")"
 
 static bool matches(const char *pattern, const char *text)
 {
@@ -145,7 +146,7 @@ static int unpack_daemon(const struct setup *s, const cJSON *content, const char
             complain("keeping this machine's %s = %s in %s; the saved value is %s", key, present, file, value);
         if (*present != '\0')
             continue;
-        if (s->is_system && below != NULL && strcmp(key, "data_dir") == 0)
+        if (s->is_system && below != NULL && matches("@(data|backup)_dir", key))
             continue; /* it comes from --directory, and the unit cannot write below /etc */
         if (matches(ADDRESS_SETTINGS, key) && machines_is_foreign_ip(value)) {
             complain("this machine lacks the address of %s = %s, so setup leaves that out of %s", key, value,

@@ -288,7 +288,7 @@ int setup_create_keys(const struct setup *s, struct tx_error *e)
     if (setup_has_file(s, "keys"))
         return TX_OK;
     if (setup_make_points_directory(s, e) != TX_OK || configure_new_node(s, e) != TX_OK ||
-        setup_plan_group(s, e) != TX_OK || setup_plan_backups(s, e) != TX_OK)
+        setup_plan_group(s, e) != TX_OK)
         return e->code;
     fprintf(s->progress, "Creating keys in %s\n", s->directory);
     if (provide_key(s, "node1.key", s->coordinator, node, e) != TX_OK ||

@@ -89,7 +89,6 @@ enum exit_status setup_report(const struct setup *s, const struct arguments *nod
 {
     enum exit_status status;
 
-    setup_start_backups(s);
     fputc('\n', s->progress);
     status = cmd_doctor(node);
     if (!node->json && (status == EXIT_DONE || status == EXIT_FINDINGS))

@@ -120,7 +120,7 @@ KIND_DATABASES(SETUP_DECLARE_KIND, , )
 enum exit_status setup_single_node(const struct arguments *a);
 /* Checks the general options, and fills in a zeroed `s`. From then on, cJSON's allocations cannot fail. */
 int setup_begin(struct setup *s, const struct arguments *a, struct tx_error *e);
-/* Starts planned backups, runs doctor on the running node, and says how to use the node. */
+/* Runs doctor on the running node, and says how to use the node. */
 enum exit_status setup_report(const struct setup *s, const struct arguments *node);
 
 /* kinds.c */
@@ -263,15 +263,6 @@ int setup_check_tls(const struct setup *s, struct tx_error *e);
 int setup_write_tls(const struct setup *s, const char *mode, struct tx_error *e);
 /* Writes group.env with the coordinator's mode. `list_line` names the coordinators; NULL keeps that line. */
 int setup_write_group_env(const struct setup *s, const char *list_line, struct tx_error *e);
-
-/* backups.c: assent-backup.timer, which only a node with systemd has */
-
-/* Makes the next setup_start_backups() act, even in a later run. Call it only for a new machine. */
-int setup_plan_backups(const struct setup *s, struct tx_error *e);
-/* Returns whether the timer is enabled on this machine, or planned. */
-bool setup_has_backups(const struct setup *s);
-/* If the timer is planned, turns it on and takes a backup. Only warns of a failure, because the node works. */
-void setup_start_backups(const struct setup *s);
 
 /* start.c */
 

@@ -3,23 +3,27 @@ rule_files:
   - ../../../examples/monitoring/alerts.yml
 evaluation_interval: 1m
 tests:
-  - name: the backups of all nodes grow old, and one node takes a new one at 4h
+  - name: the backup of one node fails from 5m to 9m
     interval: 1m
     input_series:
-      - {series: 'assent_backup_time_seconds{job="assent",instance="a"}', values: -165600x300}
-      - {series: 'assent_backup_time_seconds{job="assent",instance="b"}', values: -900000x239 14400x60}
-      - {series: 'assent_backup_time_seconds{job="assent-other",instance="c"}', values: 1x300}
+      - {series: 'assent_backup_failing{job="assent",instance="a"}', values: 0x4 1x4 0x5}
+      - {series: 'assent_backup_failing{job="assent",instance="b"}', values: 0x15}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 4m, exp_samples: []}
+      - expr: sum without (alertstate) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{alertname="AssentBackupFailing",severity="warning",job="assent",instance="a"}', value: 1}]
+      - {expr: ALERTS, eval_time: 10m, exp_samples: []}
+
+  - name: the backup of one node grows old, until it takes a new one at 4h
+    interval: 1m
+    input_series:
+      - {series: 'assent_backup_time_seconds{job="assent",instance="a"}', values: -165600x239 14400x60}
+      - {series: 'assent_backup_time_seconds{job="assent",instance="b"}', values: 1x300}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 119m, exp_samples: []}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 170m, exp_samples: []}
       - expr: sum without (alertstate) (ALERTS{alertstate="firing"})
         eval_time: 190m
-        exp_samples: [{labels: '{alertname="AssentBackupOld",severity="warning",job="assent"}', value: 1}]
+        exp_samples: [{labels: '{alertname="AssentBackupOld",severity="warning",job="assent",instance="a"}', value: 1}]
       - {expr: ALERTS, eval_time: 242m, exp_samples: []}
-
-  - name: no node reports a backup
-    interval: 1h
-    input_series:
-      - {series: 'assent_term{job="assent",instance="a"}', values: 1x60}
-    promql_expr_test:
-      - {expr: 'ALERTS{alertname="AssentBackupOld"}', eval_time: 50h, exp_samples: []}

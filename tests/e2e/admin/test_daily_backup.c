@@ -1,135 +1,217 @@
-/* test_daily_backup: the program of assent-backup.service, and what the nodes report of its files. Node N
- * watches the directory backupsN. The tests build on each other. Run it from the root of the source. */
-#include <limits.h>
+/* test_daily_backup: the backups that the nodes take by themselves, and what doctor and the metrics report.
+ * Node 1 has the directory `named`, node 2 the one beside its data, and node 3 the environment's. The tests
+ * build on each other. */
+#include <cjson/cJSON.h>
 #include <math.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
+#include "coordinator/ledger/backup.h"
 #include "tests/lib/kits/banks_kit.h"
+#include "tests/lib/until.h"
 #include "tests/lib/world/monitored.h"
 
-#define METRIC "assent_backup_time_seconds"
 #define DOCTOR WORLD_ARGS("doctor")
-#define NO_BACKUP "  note     backups                   no node reports a backup"
-#define OLD_COPIES "for day in 1 2 3 4 5 6 7 8; do echo old >backups1/daily-2020-01-0$day.backup; done;"
+#define FAILING "assent_backup_failing"
+#define SUCCESS "event=backup "
 
-enum { DONE };
+enum { DONE, PATIENCE_MS = 30000, DAY_S = 86400 };
 
+static const char *const directories[] = {NULL, "named", "node_2.data.backups", "from_variable"};
 static struct monitored node[4];
-static unsigned follower;
 
-/* Runs the commands in the world's directory, and expects them to succeed and to print `expected`. There,
- * `daily` runs the program for backups1 with the settings of a follower. */
-static void run(const char *commands, const char *expected)
+static const char *in_world(const char *name, char out[WORLD_PATH_SIZE])
 {
-    static const char script[] =
-        "cd \"$1\"; program=$2 txadmin=$3 operator=$4 keys=$5 address=$6; export LC_ALL=C;"
-        "daily() { env -i PATH=\"$PATH\" CREDENTIALS_DIRECTORY=\"$PWD/credentials\" "
-        "\"$program\" \"$txadmin\" \"$PWD/settings\" \"$PWD/backups1\" >said 2>&1; }; eval \"$7\"";
-    char program[PATH_MAX], txadmin[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE];
-    struct world *w = kit.world;
-    struct world_output o;
+    snprintf(out, WORLD_PATH_SIZE, "%s/%s", world_dir(kit.world), name);
+    return out;
+}
 
-    assert_non_null(realpath("libtx/packaging/daily-backup", program));
-    o = world_run(w, WORLD_ARGS("/bin/sh", "-ec", script, "sh", world_dir(w), program,
-                                world_program(w, "txadmin", txadmin), world_identity(w, "operator", key),
-                                world_keys(w, keys), world_node_address(w, follower), commands));
-    if (o.code != 0 || strstr(o.text, expected) == NULL)
-        fail_msg("%s\nended with %d, and printed: %s%s", commands, o.code, o.text, o.error);
+/* Runs the commands in the world's directory, and returns whether they succeed. */
+static bool succeeds(const char *commands)
+{
+    struct world_output o = world_run(
+        kit.world, WORLD_ARGS("/bin/sh", "-ec", "cd \"$0\"; eval \"$1\"", world_dir(kit.world), commands));
+
     world_output_release(&o);
+    return o.code == 0;
+}
+
+/* Returns the log index of the node's newest backup, or 0. */
+static uint64_t read_index(unsigned id)
+{
+    char path[2 * WORLD_PATH_SIZE];
+    struct tx_error e;
+    struct backup b;
+    uint64_t index;
+
+    snprintf(path, sizeof path, "%s/%s/assent.backup", world_dir(kit.world), directories[id]);
+    index = backup_load(&b, path, &e) == TX_OK ? b.index : 0;
+    backup_release(&b);
+    return index;
+}
+
+/* Changes the ledger, and returns an index at which it has that change. */
+static uint64_t add_resource(const char *name)
+{
+    char path[WORLD_PATH_SIZE];
+    uint64_t index;
+    cJSON *answer;
+
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "add", name, "jms"), DONE, "");
+    answer = world_admin_json(kit.world, WORLD_ARGS("backup", in_world(name, path)), NULL);
+    index = (uint64_t)cJSON_GetNumberValue(cJSON_GetObjectItem(answer, "index"));
+    cJSON_Delete(answer);
+    assert_true(index > 0);
+    return index;
 }
 
 FIXTURE(open_world)
 {
+    char path[WORLD_PATH_SIZE];
+
     kit.world = world_new(&(struct world_options){.name = "daily-backup", .no_fsync = true, .fail = kit_fail});
     for (unsigned id = 1; id <= 3; id++) {
-        char path[WORLD_PATH_SIZE];
-
-        snprintf(path, sizeof path, "%s/backups%u", world_dir(kit.world), id);
-        setenv("ASSENT_BACKUP_DIR", path, 1);
+        /* Node 1 gets the variable too, because the setting must override it. */
+        setenv("ASSENT_BACKUP_DIR", id == 2 ? "" : in_world(directories[3], path), 1);
         monitored_init(&node[id], kit.world);
-        node[id].process = world_node_new(kit.world, id, true, WORLD_ARGS(MONITORED_FLAGS(&node[id])));
+        node[id].process = world_node_new(kit.world, id, true,
+                                          WORLD_ARGS(MONITORED_FLAGS(&node[id]), "--daily_backup=on",
+                                                     id == 1 ? "--backup_dir" : NULL, in_world("named", path)));
         (id == 1 ? world_node_begin : world_node_add)(kit.world, node[id].process, id);
     }
-    unsetenv("ASSENT_BACKUP_DIR");
-    follower = world_group_leader(kit.world, 3) % 3 + 1;
-    run("mkdir credentials; cp -p \"$operator\" credentials/ops.key;"
-        "printf '%s\\n' '#keys = /wrong' \"keys = \\\"$keys\\\" # quoted\" 'listen = tcp://*:1' "
-        "\"  advertise=$address  # bare\" \"tls = 'require'\" 'tls_ca = # empty' >settings",
-        "");
 }
 
 SUITE(.open = open_world);
 
-TEST(test_a_group_without_backups_gets_only_a_note)
+TEST(test_each_node_backs_up_at_its_start)
 {
-    kit_await_admin(&kit, DOCTOR, DONE, NO_BACKUP);
-    assert_true(isnan(monitored_value(&node[1], METRIC)));
+    for (unsigned id = 1; id <= 3; id++) {
+        monitored_await_value(&node[id], "assent_backup_time_seconds", (double)time(NULL) - 3600, INFINITY);
+        assert_true(read_index(id) > 0);
+    }
+    assert_true(succeeds(
+        "test \"$(stat -c %a named named/assent.backup named/daily-*.backup | uniq | xargs)\" = '700 600'"));
+    kit_await_admin(&kit, DOCTOR, DONE, " UTC, node 3: 2");
 }
 
-/* A node must ignore unfinished files, the operator's own backups, and a backup with a future date. */
-TEST(test_doctor_warns_only_if_all_backups_are_old)
+TEST(test_a_new_resource_reaches_every_backup)
 {
-    run("mkdir backups1 backups2; touch -d @1577836800 backups1/daily-2020-01-01.backup; cd backups2;"
-        "touch -d @1577923200 daily-2020-01-02.backup; touch -d @1000 daily-1970-01-01.backup;"
-        "touch assent.backup.part copy.part assent.backup.before-restore-1;"
-        "touch assent.backup assent-2020-01-03.backup; touch -d '1 year' daily-2999-01-01.backup",
-        "");
-    kit_await_admin(&kit, DOCTOR, DONE,
-                    "  warning  backups                   all are older than two days; "
-                    "node 1: 2020-01-01 00:00 UTC, node 2: 2020-01-02 00:00 UTC, node 3: none\n");
-    monitored_await_value(&node[2], METRIC, 1577923200, 1577923200);
-    assert_true(isnan(monitored_value(&node[3], METRIC)));
-    run("touch -d '47 hours ago' backups2/daily-2020-01-02.backup", "");
-    kit_await_admin(&kit, DOCTOR, DONE, "  ok       backups                   node 1: 2020-01-01 00:00 UTC, ");
+    uint64_t index = add_resource("first");
+
+    for (unsigned id = 1; id <= 3; id++)
+        UNTIL (read_index(id) >= index, PATIENCE_MS)
+            poll(NULL, 0, 20);
 }
 
-TEST(test_a_report_ends_with_its_files)
+TEST(test_a_failure_of_one_follower_shows_until_it_is_corrected)
 {
-    run("rm -r backups1/* backups2", "");
-    kit_await_admin(&kit, DOCTOR, DONE, NO_BACKUP);
+    unsigned id = world_group_leader(kit.world, 3) % 3 + 1;
+    char text[200];
+
+    snprintf(text, sizeof text, "mv %1$s away; touch %1$s", directories[id]);
+    assert_true(succeeds(text));
+    add_resource("second");
+    snprintf(text, sizeof text, "  warning  backups                   node %u cannot take its backup: ", id);
+    kit_await_admin(&kit, DOCTOR, DONE, text);
+    kit_assert_admin(&kit, DOCTOR, DONE, "Not a directory");
+    assert_true(monitored_value(&node[id], FAILING) == 1);
+    assert_true(monitored_value(&node[id % 3 + 1], FAILING) == 0);
+    assert_true(world_process_logged(node[id].process, "event=backup_failed"));
+    snprintf(text, sizeof text, "rm %1$s; mv away %1$s", directories[id]);
+    assert_true(succeeds(text));
+    monitored_await_value(&node[id], FAILING, 0, 0);
 }
 
-TEST(test_a_backup_keeps_the_last_seven_copies)
+TEST(test_a_node_backs_up_only_after_it_has_caught_up)
 {
-    const double began_s = (double)time(NULL) - 1;
+    uint64_t index;
+    char *log;
 
-    run(OLD_COPIES "touch backups1/assent.backup.before-restore-1 backups1/assent-2019-12-31.backup;"
-                   "daily || { cat said; false; }; cd backups1; newest=$(ls daily-* | tail -n 1);"
-                   "cmp assent.backup $newest; stat -c %a $newest; ls | grep -vx $newest | xargs",
-        "600\nassent-2019-12-31.backup assent.backup assent.backup.before-restore-1 daily-2020-01-03.backup "
-        "daily-2020-01-04.backup daily-2020-01-05.backup daily-2020-01-06.backup daily-2020-01-07.backup "
-        "daily-2020-01-08.backup\n");
-    monitored_await_value(&node[1], METRIC, began_s, INFINITY);
+    world_process_stop(node[3].process);
+    UNTIL (world_group_leader(kit.world, 2) != 0, PATIENCE_MS)
+        poll(NULL, 0, 20);
+    index = add_resource("third");
+    world_process_stop(node[1].process);
+    world_process_stop(node[2].process);
+    world_process_start(node[3].process, NULL);
+    monitored_await(&node[3], "/metrics", FAILING);
+    poll(NULL, 0, 1000); /* gives the lone node time for the mistake */
+    assert_false(world_process_logged(node[3].process, "event=backup"));
+    world_process_start(node[1].process, NULL);
+    world_process_await(node[3].process, SUCCESS, PATIENCE_MS);
+    log = world_process_output(node[3].process);
+    assert_true(strtoull(strstr(strstr(log, SUCCESS), "index=") + strlen("index="), NULL, 10) >= index);
+    free(log);
+    world_process_stop(node[3].process);
 }
 
-TEST(test_a_missing_key_is_named)
+/* Opening a FIFO blocks like a hung mount. */
+TEST(test_a_hung_directory_delays_neither_the_log_nor_the_exit)
 {
-    run("echo missing >credentials/ops.key; if daily; then false; fi; cat said;"
-        "cp -p \"$operator\" credentials/ops.key",
-        "LoadCredential=ops.key:FILE");
+    assert_true(succeeds("rm from_variable/assent.backup; mkfifo from_variable/assent.backup"));
+    world_process_start_ready(node[3].process, NULL);
+    UNTIL (succeeds("test -e from_variable/assent.backup.part"), PATIENCE_MS)
+        poll(NULL, 0, 20);
+    add_resource("fourth"); /* node 2 is down, so this needs node 3 */
+    assert_int_equal(world_process_stop(node[3].process), 0);
+    world_process_stop(node[1].process);
 }
 
 TEST(test_a_restore_keeps_the_backup_from_before_it)
 {
     char path[WORLD_PATH_SIZE];
 
-    run("cp -p backups1/assent.backup restored", "");
-    for (unsigned id = 1; id <= 3; id++)
-        world_process_stop(node[id].process);
-    snprintf(path, sizeof path, "%s/restored", world_dir(kit.world));
-    world_node_restore(kit.world, node[follower].process, follower, path);
-    run("daily || cat said; cmp restored backups1/assent.backup.before-restore-2; cat said",
-        "is the ledger as of");
+    assert_true(succeeds("cp named/assent.backup before"));
+    world_node_restore(kit.world, node[1].process, 1, in_world("first", path));
+    world_process_await(node[1].process, SUCCESS, PATIENCE_MS);
+    assert_true(
+        succeeds("cd named; cmp ../before assent.backup.before-restore-1; ! cmp ../before assent.backup"));
+    assert_true(succeeds("test ! -e named/assent.backup.before-restore-2"));
 }
 
-TEST(test_a_new_group_replaces_and_deletes_nothing)
+/* Starts the node in a time zone in which the day ends after a few seconds. Tries again with more seconds if
+ * the node has needed longer than that for its first backup. */
+TEST(test_a_new_day_brings_a_new_file)
 {
-    world_process_stop(node[follower].process);
-    world_node_wipe(kit.world, follower);
-    world_node_begin(kit.world, node[follower].process, follower);
-    run(OLD_COPIES "cksum backups1/* >before; if daily; then false; fi; cksum backups1/* | diff before -;"
-                   "cat said",
-        "this backup belongs to another group");
+    for (long seconds = 2; seconds < 100; seconds *= 2) {
+        long midnight_s = time(NULL) + seconds, offset_s = midnight_s % DAY_S;
+        char zone[32];
+
+        world_process_stop(node[1].process);
+        assert_true(succeeds("rm named/daily-*"));
+        snprintf(zone, sizeof zone, "TZ=XXX%ld:%02ld:%02ld", offset_s / 3600, offset_s / 60 % 60,
+                 offset_s % 60);
+        world_process_start_ready(node[1].process, zone);
+        world_process_await(node[1].process, SUCCESS, PATIENCE_MS);
+        if (time(NULL) >= midnight_s)
+            continue;
+        UNTIL (succeeds("set -- named/daily-*; test $# = 2"), PATIENCE_MS)
+            poll(NULL, 0, 50);
+        return;
+    }
+    fail_msg("the node never backed up before midnight");
+}
+
+TEST(test_a_new_group_replaces_nothing)
+{
+    world_process_stop(node[1].process);
+    assert_true(succeeds("cksum named/*.backup* >sums"));
+    world_node_wipe(kit.world, 1);
+    world_node_begin(kit.world, node[1].process, 1);
+    kit_await_admin(&kit, DOCTOR, DONE, "named: assent.backup belongs to another group");
+    world_process_stop(node[1].process);
+    assert_true(succeeds("cksum named/*.backup* | diff sums -"));
+}
+
+TEST(test_backups_can_be_turned_off)
+{
+    struct world_process *p = world_node_new(kit.world, 4, true, WORLD_ARGS("--daily_backup=off"));
+
+    unsetenv("ASSENT_BACKUP_DIR");
+    world_node_begin(kit.world, p, 4);
+    kit_await_admin(&kit, DOCTOR, DONE,
+                    "  note     backups                   daily_backup is off on every node");
+    assert_true(succeeds("test ! -e node_4.data.backups"));
 }

@@ -44,11 +44,14 @@ static struct world_process *make_on(struct world_host *h, struct world *w, cons
     return p;
 }
 
+/* Tests wipe nodes and go on with a new group, whose backups would fail. A later flag can turn them on. */
+#define NO_BACKUPS "--daily_backup=off"
+
 struct world_process *world_coordinator_new(struct world *w, const char *name, const char *const *flags)
 {
     char program[WORLD_PATH_SIZE], data[2 * WORLD_PATH_SIZE], listen[WORLD_NAME_SIZE];
-    const char *argv[WORLD_ARG_LIMIT + 1] = {world_program(w, "txcoordd", program), "--data_dir", data,
-                                             "--listen", listen};
+    const char *argv[WORLD_ARG_LIMIT + 1] = {
+        world_program(w, "txcoordd", program), "--data_dir", data, "--listen", listen, NO_BACKUPS};
     struct world_host *h = new_host(w);
 
     snprintf(data, sizeof data, "%s/%s.data", w->dir, name);
@@ -57,7 +60,7 @@ struct world_process *world_coordinator_new(struct world *w, const char *name, c
     new_address(w, h, listen);
     if (w->coordinators[0] == 0)
         memcpy(w->coordinators, listen, sizeof listen);
-    world_keys_flags(w, "node_0", argv, 5);
+    world_keys_flags(w, "node_0", argv, 6);
     return make_on(h, w, name, argv, flags);
 }
 
@@ -111,7 +114,8 @@ struct world_process *world_node_new(struct world *w, unsigned id, bool listed, 
                                              "--peer_advertise",
                                              peer,
                                              "--node_id",
-                                             number};
+                                             number,
+                                             NO_BACKUPS};
     size_t n = strlen(w->coordinators);
 
     snprintf(name, sizeof name, "node_%u", id);
@@ -127,7 +131,7 @@ struct world_process *world_node_new(struct world *w, unsigned id, bool listed, 
         argv[4] = "tcp://*:7401";
         argv[8] = "tcp://*:7402";
     }
-    world_keys_flags(w, name, argv, 13);
+    world_keys_flags(w, name, argv, 14);
     return make_on(h, w, name, argv, flags);
 }
 

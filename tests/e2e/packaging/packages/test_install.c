@@ -90,9 +90,6 @@ TEST(test_files)
         "usr/share/man/man8/txcoordd.8",
         "usr/lib/systemd/system/txcoordd.service",
         "usr/lib/systemd/system/txagentd.service",
-        "usr/lib/systemd/system/assent-backup.service",
-        "usr/lib/systemd/system/assent-backup.timer",
-        "usr/libexec/assent/daily-backup",
         "usr/share/doc/assent/operations/tutorial.md",
         "usr/share/assent/examples/txcoordd.conf",
         "usr/share/assent/examples/txagentd.conf",
@@ -331,11 +328,11 @@ TEST(test_interface_1_fails_to_compile_and_names_the_step)
 TEST(test_systemd_units)
 {
     enum { SCORE = 15 };
-    static const char *const units[] = {"txcoordd.service", "txagentd.service", "assent-backup.service"};
+    static const char *const units[] = {"txcoordd.service", "txagentd.service"};
 
     for (size_t i = 0; i < sizeof units / sizeof *units; i++) {
         free(shell("! grep @ %s/own/lib/systemd/system/%s | grep -v '=[~]*@'", root, units[i]));
-        free(shell("grep -E '^ExecStart=/usr/(sbin|libexec)/' %s/usr/lib/systemd/system/%s", root, units[i]));
+        free(shell("grep -E '^ExecStart=/usr/sbin/' %s/usr/lib/systemd/system/%s", root, units[i]));
         free(shell("said=$(systemd-analyze verify --man=no %s/own/lib/systemd/system/%s 2>&1) && "
                    "test -z \"$said\" || { echo \"$said\"; false; }",
                    root, units[i]));
