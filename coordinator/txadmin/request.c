@@ -200,6 +200,27 @@ enum exit_status request_report_error(const struct arguments *a, enum exit_statu
     return status;
 }
 
+struct arguments request_for_batch(const struct arguments *a)
+{
+    struct arguments quiet = *a;
+
+    quiet.json = false;
+    quiet.limit = 0;
+    return quiet;
+}
+
+enum exit_status request_end_batch(const struct arguments *a, enum exit_status status)
+{
+    static const int codes[] = {[EXIT_REFUSED] = TX_EREFUSED,
+                                [EXIT_USAGE] = TX_EINVAL,
+                                [EXIT_SILENCE] = TX_EUNREACHABLE,
+                                [EXIT_DENIED] = TX_EDENIED};
+
+    if (a->json && status != EXIT_DONE && status != EXIT_FINDINGS)
+        request_print_failure(codes[status]);
+    return status;
+}
+
 enum exit_status request_try(const struct arguments *a, cJSON *question, cJSON **answer, struct tx_error *e)
 {
     char *text = cJSON_PrintUnformatted(question);

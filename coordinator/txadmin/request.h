@@ -43,6 +43,11 @@ void request_print_failure(int code);
 /* Prints the error, with --json also as an answer. Returns `status`. */
 enum exit_status request_report_error(const struct arguments *a, enum exit_status status,
                                       const struct tx_error *e);
+/* Returns a copy of `a` without --json and --limit, for the individual requests of a command that must print
+ * only one JSON document, at its end. */
+struct arguments request_for_batch(const struct arguments *a);
+/* Ends such a command. With --json it prints a failure as an answer. Returns `status`. */
+enum exit_status request_end_batch(const struct arguments *a, enum exit_status status);
 /* For a command that changes something: sends the question, then prints `done` and the coordinator's note. With
  * --json it prints the answer instead. */
 enum exit_status request_act(const struct arguments *a, cJSON *question, const char *done);

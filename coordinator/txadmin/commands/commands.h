@@ -27,6 +27,8 @@ enum exit_status cmd_locks(const struct arguments *a);
 enum exit_status cmd_unlock(const struct arguments *a);
 /* Returns the exit status of the program that it ran, which may be any number. */
 enum exit_status cmd_lock(const struct arguments *a);
+/* forget --all, which drops the records of heuristic outcomes in which every branch ended as decided. */
+enum exit_status forget_all(const struct arguments *a);
 /* keygen --kubernetes. The caller has initialized libsodium. */
 enum exit_status keygen_kubernetes(const struct arguments *a);
 

@@ -4,10 +4,10 @@
 #include <strings.h>
 
 #include "coordinator/txadmin/commands/commands.h"
-#include "coordinator/txadmin/commands/resolve_all.h"
 #include "coordinator/txadmin/commands/short_id.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
+#include "coordinator/txadmin/resolve_all.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/json.h"
 

@@ -11,10 +11,10 @@
 #include <unistd.h>
 
 #include "coordinator/txadmin/commands/commands.h"
-#include "coordinator/txadmin/commands/save.h"
 #include "coordinator/txadmin/commands/tar.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
+#include "coordinator/txadmin/save.h"
 #include "coordinator/txadmin/table.h"
 #include "libtx/client/requests/servers.h"
 #include "libtx/libtx.h"

@@ -5,7 +5,7 @@
 
 #include <limits.h>
 
-#include "coordinator/txadmin/commands/save.h"
+#include "coordinator/txadmin/save.h"
 #include "coordinator/txadmin/txadmin.h"
 #include "libtx/shared/db/restore_point.h"
 

@@ -7,8 +7,8 @@
 
 #include "coordinator/group/restore.h"
 #include "coordinator/txadmin/commands/restore_point.h"
-#include "coordinator/txadmin/commands/save.h"
 #include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/save.h"
 #include "libtx/shared/net/keys.h"
 #include "tests/lib/test.h"
 

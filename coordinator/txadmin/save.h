@@ -38,5 +38,9 @@ struct ledger_fetch {
 /* Fetches a backup piece by piece and writes it to `f`. This is a callback for save_file(); `arg` is a struct
  * ledger_fetch. */
 enum exit_status save_ledger(void *arg, FILE *f);
+/* Fetches a new backup with the request `command`, and begins again if another backup displaces it. The caller
+ * frees out->data and *description, the coordinator's first answer, in any case. */
+enum exit_status save_fetch_backup(const struct arguments *a, const char *command, struct saved_bytes *out,
+                                   cJSON **description);
 
 #endif

@@ -1,11 +1,11 @@
-/* resolve_all: the commands resolve --all and forget --all. Each makes a plan, shows it, and carries it out. */
-#include "coordinator/txadmin/commands/resolve_all.h"
+/* resolve_all: makes a plan from the coordinator's advice (coordinator/admin/advice.h), and carries it out. It
+ * asks for the advice again right before it acts, since somebody else may have changed something meanwhile. */
+#include "coordinator/txadmin/resolve_all.h"
 
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 
-#include "coordinator/txadmin/commands/commands.h"
 #include "coordinator/txadmin/list.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
@@ -15,38 +15,6 @@
 enum {
     FINISH_POLL_MS = 200,
 };
-
-/* What both commands share */
-
-/* Returns a copy of `a` without --json and --limit. The command uses it for its individual requests, because it
- * must print only one JSON document, at the end. */
-static struct arguments batch_arguments(const struct arguments *a)
-{
-    struct arguments quiet = *a;
-
-    quiet.json = false;
-    quiet.limit = 0;
-    return quiet;
-}
-
-/* Call this at the end of a command. With --json it prints a failure in the format of a coordinator's answer.
- * Returns `status`. */
-static enum exit_status batch_end(const struct arguments *a, enum exit_status status)
-{
-    static const int codes[] = {[EXIT_REFUSED] = TX_EREFUSED,
-                                [EXIT_USAGE] = TX_EINVAL,
-                                [EXIT_SILENCE] = TX_EUNREACHABLE,
-                                [EXIT_DENIED] = TX_EDENIED};
-
-    if (a->json && status != EXIT_DONE && status != EXIT_FINDINGS)
-        request_print_failure(codes[status]);
-    return status;
-}
-
-/* resolve --all. The coordinator's advice (coordinator/admin/advice.h) says what to do with each
- * transaction. txadmin asks for the advice again right before it acts, since somebody else may have changed
- * something meanwhile.
- */
 
 struct batch {
     struct arguments a; /* a copy without --json, for the individual requests */
@@ -97,7 +65,7 @@ static enum exit_status take_advice(const struct arguments *a, cJSON *item)
     return EXIT_DONE;
 }
 
-static enum exit_status make_plan(struct batch *b)
+static enum exit_status inspect_transactions(struct batch *b)
 {
     const cJSON *transactions = json_member(b->fetched, "transactions"), *t;
     size_t total = (size_t)cJSON_GetArraySize(transactions);
@@ -124,6 +92,25 @@ static enum exit_status make_plan(struct batch *b)
     }
     progress_end();
     return status == EXIT_REFUSED ? EXIT_DONE : status;
+}
+
+/* Release the batch also after a failure. */
+static enum exit_status make_plan(struct batch *b, const struct arguments *a)
+{
+    enum exit_status status;
+
+    *b = (struct batch){.a = request_for_batch(a), .items = cJSON_CreateArray()};
+    status = scan_transactions(&b->a, "left_to_operator", &b->fetched);
+    if (status == EXIT_DONE)
+        return inspect_transactions(b);
+    b->fetched = NULL;
+    return status;
+}
+
+static void release_batch(struct batch *b)
+{
+    cJSON_Delete(b->fetched);
+    cJSON_Delete(b->items);
 }
 
 static void print_plan(const struct batch *b)
@@ -295,8 +282,8 @@ static void print_left(const struct batch *b, const cJSON *answer)
     table_print(&table);
 }
 
-/* Prints what was done and what is left. */
-static enum exit_status report_resolved(const struct arguments *a, struct batch *b)
+/* Waits for the agents, and returns what was done and what is left. */
+static cJSON *summarize(struct batch *b)
 {
     cJSON *answer = cJSON_CreateObject(), *still;
     cJSON *silent = cJSON_DetachItemFromObjectCaseSensitive(b->fetched, "unanswered");
@@ -308,14 +295,22 @@ static enum exit_status report_resolved(const struct arguments *a, struct batch 
     json_add_number(answer, "left", left);
     cJSON_AddItemToObject(answer, "unfinished", still);
     cJSON_AddItemToObject(answer, "unanswered", silent);
-    if (!a->json) {
+    cJSON_AddItemToObject(answer, "transactions", cJSON_Duplicate(b->items, true));
+    return answer;
+}
+
+static enum exit_status report_resolved(const struct arguments *a, struct batch *b)
+{
+    cJSON *answer = summarize(b);
+    bool is_any_left = number_of(answer, "left") > 0 || answer == NULL;
+
+    if (a->json) {
+        (void)request_print_answer(answer);
+    } else {
         print_left(b, answer);
         cJSON_Delete(answer);
-    } else {
-        cJSON_AddItemToObject(answer, "transactions", cJSON_Duplicate(b->items, true));
-        (void)request_print_answer(answer);
     }
-    return left == 0 ? EXIT_DONE : EXIT_FINDINGS;
+    return is_any_left ? EXIT_FINDINGS : EXIT_DONE;
 }
 
 /* Shows the plan, and asks for a confirmation if one is needed. Returns EXIT_DONE if the plan may be carried
@@ -340,130 +335,29 @@ static enum exit_status confirm_plan(const struct arguments *a, const struct bat
 
 enum exit_status resolve_all(const struct arguments *a)
 {
-    struct batch b = {.a = batch_arguments(a), .items = cJSON_CreateArray()};
-    enum exit_status status = scan_transactions(&b.a, "left_to_operator", &b.fetched);
+    struct batch b;
+    enum exit_status status = make_plan(&b, a);
+
+    if (status == EXIT_DONE)
+        status = confirm_plan(a, &b);
+    /* With --json but without --yes, only report what would be done. */
+    if (status == EXIT_DONE && (a->yes || !a->json))
+        run_plan(&b);
+    if (status == EXIT_DONE)
+        status = report_resolved(a, &b);
+    release_batch(&b);
+    return request_end_batch(a, status);
+}
+
+enum exit_status resolve_all_quietly(const struct arguments *a, cJSON **answer)
+{
+    struct batch b;
+    enum exit_status status = make_plan(&b, a);
 
     if (status == EXIT_DONE) {
-        status = make_plan(&b);
-        if (status == EXIT_DONE)
-            status = confirm_plan(a, &b);
-        /* With --json but without --yes, only report what would be done. */
-        if (status == EXIT_DONE && (a->yes || !a->json))
-            run_plan(&b);
-        if (status == EXIT_DONE)
-            status = report_resolved(a, &b);
-        cJSON_Delete(b.fetched);
+        run_plan(&b);
+        *answer = summarize(&b);
     }
-    cJSON_Delete(b.items);
-    return batch_end(a, status);
-}
-
-/* forget --all */
-
-/* Whether every branch ended as decided, after an operator's decision or a hazard. */
-static bool ended_as_decided(const cJSON *t)
-{
-    const char *as = strcmp(json_text(t, "verdict"), "commit") == 0 ? "heuristic commit" : "heuristic rollback";
-    bool forced = strcmp(json_text(t, "origin"), "operator") == 0;
-    const cJSON *branch;
-
-    if (strcmp(json_text(t, "state"), "heuristic") != 0 || !(forced || show_is_harmless(t)))
-        return false;
-    cJSON_ArrayForEach(branch, json_member(t, "branches"))
-    {
-        const char *state = json_text(branch, "state");
-
-        if (strcmp(state, as) != 0 && (forced || strcmp(state, "committed") != 0))
-            return false;
-    }
-    return true;
-}
-
-/* Refuses if an agent has not answered. Its database may still have a prepared branch, which recovery would
- * roll back once the transaction is forgotten. */
-static enum exit_status all_have_answered(const cJSON *fetched)
-{
-    const cJSON *r = cJSON_GetArrayItem(json_member(fetched, "unanswered"), 0);
-
-    if (r == NULL)
-        return EXIT_DONE;
-    complain("%s may still have a branch of these transactions, and cannot be asked: %s",
-             json_text(r, "resource"), json_text(r, "unanswered"));
-    return EXIT_REFUSED;
-}
-
-static enum exit_status forget_transaction(const struct arguments *a, const char *id)
-{
-    cJSON *question = request_question("forget");
-
-    cJSON_AddStringToObject(question, "id", id);
-    return request_run(a, question);
-}
-
-static enum exit_status confirm_forgetting(const struct arguments *a, size_t n)
-{
-    char question[256];
-    enum exit_status status;
-
-    if (a->yes || n == 0)
-        return EXIT_DONE;
-    status = confirm_possible();
-    snprintf(question, sizeof question,
-             "This drops the records of %s whose branches all ended as decided."
-             "\nApplications can no longer look up these outcomes.",
-             count_text(n, "transaction"));
-    return status == EXIT_DONE ? confirm(question) : status;
-}
-
-static enum exit_status print_forgotten(const struct arguments *a, size_t n)
-{
-    cJSON *answer;
-
-    if (!a->json) {
-        printf("Forgotten: %s.\n", count_text(n, "transaction"));
-        return EXIT_DONE;
-    }
-    answer = cJSON_CreateObject();
-    cJSON_AddTrueToObject(answer, "ok");
-    cJSON_AddNumberToObject(answer, "forgotten", (double)n);
-    return request_print_answer(answer);
-}
-
-static enum exit_status forget_transactions(const struct arguments *a, const cJSON *transactions)
-{
-    struct arguments quiet = batch_arguments(a);
-    enum exit_status status = EXIT_DONE;
-    size_t n = 0, total = 0;
-    const cJSON *t;
-
-    cJSON_ArrayForEach(t, transactions)
-    {
-        total += ended_as_decided(t);
-    }
-    status = confirm_forgetting(a, total);
-    cJSON_ArrayForEach(t, transactions)
-    {
-        if (status != EXIT_DONE || !ended_as_decided(t))
-            continue;
-        progress_show("Forgetting", n + 1, total);
-        status = forget_transaction(&quiet, json_text(t, "id"));
-        n += status == EXIT_DONE;
-    }
-    progress_end();
-    return status == EXIT_DONE ? print_forgotten(a, n) : status;
-}
-
-enum exit_status forget_all(const struct arguments *a)
-{
-    struct arguments quiet = batch_arguments(a);
-    cJSON *fetched;
-    enum exit_status status = scan_transactions(&quiet, NULL, &fetched);
-
-    if (status != EXIT_DONE)
-        return batch_end(a, status);
-    status = all_have_answered(fetched);
-    if (status == EXIT_DONE)
-        status = forget_transactions(a, json_member(fetched, "transactions"));
-    cJSON_Delete(fetched);
-    return batch_end(a, status);
+    release_batch(&b);
+    return status;
 }

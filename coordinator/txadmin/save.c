@@ -1,5 +1,5 @@
 /* save: fetches a ledger piece by piece, and replaces a file atomically. */
-#include "coordinator/txadmin/commands/save.h"
+#include "coordinator/txadmin/save.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -87,6 +87,29 @@ enum exit_status save_ledger(void *arg, FILE *f)
         return EXIT_DONE;
     complain("the ledger has %" PRIu64 " bytes, and only %" PRIu64 " could be fetched", size, at);
     return EXIT_REFUSED;
+}
+
+enum exit_status save_fetch_backup(const struct arguments *a, const char *command, struct saved_bytes *out,
+                                   cJSON **description)
+{
+    struct ledger_fetch fetch = {
+        .arguments = a, .command = command, .deadline_ms = clock_now_ms() + a->timeout_ms};
+    enum exit_status status;
+
+    *out = (struct saved_bytes){0};
+    *description = NULL;
+    do {
+        cJSON_Delete(*description);
+        status = request_ask(a, request_question(command), description);
+        if (status != EXIT_DONE)
+            return status;
+        free(out->data);
+        fetch.answer = cJSON_Duplicate(*description, true);
+        fetch.is_dropped = false;
+        status = save_to_memory(out, save_ledger, &fetch);
+        cJSON_Delete(fetch.answer);
+    } while (fetch.is_dropped);
+    return status;
 }
 
 /* Refuses an existing path that is not a regular file, because the rename would replace a device or a pipe. */
