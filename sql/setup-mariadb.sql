@@ -13,7 +13,7 @@
 --                 CONNECTION ADMIN and the tables of performance_schema only at its account's first run, and
 --                 the rights on one of `databases` only while it has none there  [off]
 --   witness       on: creates the table assent.witness, with which the
---                 coordinators notice that they started from an old image    [on if the server has no receipts yet]
+--                 coordinators notice that they started from an old image    [on]
 --                 If the server refuses the table, the script does everything else, and fails only if you have set this.
 --
 -- A new agent's user cannot log in. Give it a password with ALTER USER … IDENTIFIED BY, or use unix_socket. If the
@@ -55,9 +55,6 @@ SET @assent_typed = @databases, @assent_utf8 = CONVERT(CAST(@databases AS BINARY
 SET @databases = IF(CHARSET(@assent_typed) = 'latin1' AND HEX(@assent_utf8) = HEX(@assent_typed),
                     @assent_utf8, CONVERT(@assent_typed USING utf8mb4));
 
--- A server that has no receipts yet is a new installation. txadmin setup knows better, and sets @new_installation.
-SET @assent_witness = COALESCE(LOWER(@witness) = 'on', LOWER(@new_installation) = 'on', NOT EXISTS
-    (SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'assent' AND TABLE_NAME = 'receipt'));
 SET @assent_witness_problem = NULL, @assent_had_witness = EXISTS
     (SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'assent' AND TABLE_NAME = 'witness');
 
@@ -197,7 +194,7 @@ BEGIN NOT ATOMIC
         END;
     END IF;
     -- This comes last, so that a refusal stops nothing else. DDL cannot be rolled back, so the handler drops a new table.
-    IF @assent_witness OR (@assent_had_witness AND grants_all) THEN
+    IF COALESCE(LOWER(@witness) = 'on', TRUE) THEN
         BEGIN
             DECLARE EXIT HANDLER FOR SQLEXCEPTION
             BEGIN
@@ -227,7 +224,7 @@ DELIMITER ;
 
 SELECT IF(@assent_had_witness, CONCAT('Setup left the table assent.witness as it was: ', @assent_witness_problem),
           CONCAT('Setup went on without the table assent.witness: ', @assent_witness_problem, '. So this server cannot ',
-                 'notice an old image of the coordinators; see operations/backup.md')) AS note
+                 'notice an old image of the coordinators; see operations/restored-machines.md')) AS note
 FROM DUAL
 WHERE @assent_witness_problem IS NOT NULL;
 

@@ -14,7 +14,7 @@
 --                 CONNECTION_ADMIN and the lock tables of performance_schema only at its account's first run, and
 --                 the rights on one of `databases` only while it has none there  [off]
 --   witness       on: creates the table assent.witness, with which the
---                 coordinators notice that they started from an old image    [on if the server has no receipts yet]
+--                 coordinators notice that they started from an old image    [on]
 --                 If the server refuses the table, the script does everything else, and fails only if you have set this.
 --
 -- A new agent's user gets a random password that nobody knows. Set your own with ALTER USER … IDENTIFIED BY, or use
@@ -62,9 +62,6 @@ SET @agent = COALESCE(@agent, (
              Host <> 'localhost', Host
     LIMIT 1), 'assent_agent@localhost');
 
--- A server that has no receipts yet is a new installation. txadmin setup knows better, and sets @new_installation.
-SET @assent_witness = COALESCE(LOWER(@witness) = 'on', LOWER(@new_installation) = 'on', NOT EXISTS
-    (SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'assent' AND TABLE_NAME = 'receipt'));
 SET @assent_witness_problem = NULL, @assent_had_witness = EXISTS
     (SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'assent' AND TABLE_NAME = 'witness');
 
@@ -191,7 +188,7 @@ BEGIN
         CALL assent.setup_execute(CONCAT('GRANT SELECT, INSERT ON assent.receipt TO ', applications));
     END IF;
     -- This comes last, so that a refusal stops nothing else. DDL cannot be rolled back, so the handler drops a new table.
-    IF @assent_witness OR (@assent_had_witness AND grants_all) THEN
+    IF COALESCE(LOWER(@witness) = 'on', TRUE) THEN
         BEGIN
             DECLARE EXIT HANDLER FOR SQLEXCEPTION
             BEGIN
@@ -225,7 +222,7 @@ DROP PROCEDURE assent.setup_execute;
 
 SELECT IF(@assent_had_witness, CONCAT('Setup left the table assent.witness as it was: ', @assent_witness_problem),
           CONCAT('Setup went on without the table assent.witness: ', @assent_witness_problem, '. So this server cannot ',
-                 'notice an old image of the coordinators; see operations/backup.md')) AS note
+                 'notice an old image of the coordinators; see operations/restored-machines.md')) AS note
 FROM DUAL
 WHERE @assent_witness_problem IS NOT NULL;
 

@@ -2,7 +2,7 @@
 -- in the current database. Run it once in each database that is a resource. If you run it again, it changes only what
 -- its variables say.
 --
---   psql -d bank -v applications=app,billing -v keepalive=on -f setup-postgresql.sql
+--   psql -d bank -v applications=app,billing -f setup-postgresql.sql
 --
 -- Run it as a superuser. If a managed service does not give you one, run it as your administrator role, which needs
 -- CREATEROLE. It then does everything that this role may do, and shows the server's errors for the rest. The last table
@@ -16,12 +16,12 @@
 --                 on this server, and pg_create_restore_point() only at the first run in a database  [off]
 --   keepalive     on: the server ends the sessions of an agent that it cannot reach for 5 s. That frees the rows
 --                 of a lost machine, but a cut of 5 s also ends a healthy agent's open branches. Use this role
---                 for nothing that reads slowly, such as a dump       [off, which changes nothing]
+--                 for nothing that reads slowly, such as a dump. off: takes these values from the role  [on]
 --   witness       on: creates the table assent.witness, with which the coordinators notice that they have started
 --                 from an old image. It gets into dumps, logical decoding, and a publication FOR ALL TABLES, whose
 --                 subscribers then need it too. If the server refuses the table, the script does everything else,
 --                 and fails only if you have set this variable
---                                                 [on if role and schema are new, and there is no such publication]
+--                                                                       [on, unless there is such a publication]
 --
 -- Only the role that prepared a transaction, or a superuser, may finish it. A member of that role must first become it
 -- by SET ROLE (PostgreSQL manual, "COMMIT PREPARED"). So this script makes the agent's role a member of every
@@ -38,7 +38,7 @@
 \endif
 \if :{?keepalive}
 \else
-    \set keepalive off
+    \set keepalive on
 \endif
 \if :{?regrant}
 \else
@@ -89,21 +89,14 @@ FROM (SELECT classid,
       WHERE deptype = 'a' AND refobjid = (SELECT oid FROM pg_roles WHERE rolname = :'agent')) AS rights
 \gset
 
--- txadmin setup sets new_installation, because it creates the role itself.
-\if :{?new_installation}
-\else
-    SELECT to_regnamespace('assent') IS NULL AND NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent')
-           AS new_installation
-    \gset
-\endif
 \set witness_problem ''
 \if :{?witness}
     \set needs_witness :witness
     \set wants_witness :witness
 \else
     \set needs_witness off
-    SELECT :'new_installation'::boolean AND NOT is_published AS wants_witness,
-           CASE WHEN :'new_installation'::boolean AND is_published
+    SELECT NOT is_published AS wants_witness,
+           CASE WHEN is_published
                 THEN 'a publication FOR ALL TABLES would include it, so its subscribers would need it too'
                 ELSE '' END AS witness_problem
     FROM (SELECT EXISTS (SELECT FROM pg_publication WHERE puballtables) AS is_published) AS publications
@@ -120,7 +113,10 @@ WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent')
 
 -- Makes the server notice that an agent's machine is lost. Keepalive covers an idle connection, and tcp_user_timeout
 -- one with an unacknowledged reply. The latter also ends a client that pauses in a large result, so a role that
--- others use too gets neither. Values that the role already has stay.
+-- others use too gets neither. Values that you have chosen for the role stay.
+SELECT $$VALUES ('tcp_keepalives_idle', 2), ('tcp_keepalives_interval', 1), ('tcp_keepalives_count', 3),
+                ('tcp_user_timeout', 5000)$$ AS keepalive_values
+\gset
 SELECT format('DO %L', format($$
     BEGIN
         IF %L THEN
@@ -134,12 +130,14 @@ SELECT format('DO %L', format($$
     bool_or(rolsuper OR rolname = session_user
             OR rolname IN (SELECT trim(a) FROM unnest(string_to_array(:'applications', ',')) AS a)),
     string_agg(format('ALTER ROLE %I SET %s = %s;', rolname, name, value), ' '), rolname))
-FROM pg_roles,
-     (VALUES ('tcp_keepalives_idle', 2), ('tcp_keepalives_interval', 1), ('tcp_keepalives_count', 3),
-             ('tcp_user_timeout', 5000)) AS wanted (name, value)
+FROM pg_roles, (:keepalive_values) AS wanted (name, value)
 WHERE :'set_keepalive' AND rolname = :'agent'
   AND NOT EXISTS (SELECT FROM unnest(rolconfig) AS c WHERE starts_with(c, name || '='))
 GROUP BY rolname
+\gexec
+SELECT format('ALTER ROLE %I RESET %s', rolname, name)
+FROM pg_roles, (:keepalive_values) AS ours (name, value)
+WHERE NOT :'set_keepalive'::boolean AND rolname = :'agent' AND name || '=' || value = ANY (rolconfig)
 \gexec
 
 -- Allows the agent to finish what these roles prepare.

@@ -27,7 +27,7 @@ static bool is_ledger_behind(const struct admin_request *rq)
     struct replog_status log;
 
     replog_get_status(rq->with->replog, &log);
-    return log.leader_id == 0 && log.applied_index < log.last_index;
+    return log.leader_id == 0 && (log.applied_index < log.last_index || log.last_index == 0);
 }
 
 static void check_leader(struct admin_request *rq, cJSON *findings)

@@ -42,8 +42,7 @@ struct setup_options {
     const char *databases[SETUP_DATABASE_LIMIT]; /* borrowed from the command line */
     size_t n_databases;
     char *applications, *admin, *directory, *listen, *peer_listen, *agent_listen, *group, *join;
-    char *witness; /* as typed; NULL leaves the keys file's line as it is */
-    char *tls;     /* as typed; NULL leaves the mode as it is */
+    char *tls; /* as typed; NULL leaves the mode as it is */
     bool print_sql, regrant, replace, save;
 };
 

@@ -10,6 +10,11 @@ assent:
     m3:
       # The system user of an application on this machine, who must own /etc/assent/app.key. Optional.
       # assent_app_key_owner: shop
+      # This machine's daemons listen on all addresses, unless you name one. The machine's name must lead to it.
+      # Removing a line changes nothing.
+      # assent_listen: tcp://10.0.0.3:7401
+      # assent_peer_listen: tcp://10.0.0.3:7402
+      # assent_agent_listen: tcp://10.0.0.3:7501
 
   vars:
     # A directory on your machine with the packages: assent-coordinator, assent-agent, assent-tools, and any others.
@@ -45,10 +50,6 @@ assent:
     # Files on your machine that the settings name, such as sslrootcert=/etc/assent/ca.crt. Optional.
     # A changed file goes to one machine at a time, whose agent must then be able to log in.
     # assent_files: [~/certificates/ca.crt]
-
-    # Whether setup creates the table assent.witness in the databases that it prepares from now on. This drops no table,
-    # and adds none to an unchanged database. If it is unset, each machine keeps its choice, and a new group gets true.
-    # assent_witness: false
 
     # An upgrade runs the new release's SQL scripts. Set this if somebody else must run them.
     # assent_run_scripts: false

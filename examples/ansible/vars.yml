@@ -9,7 +9,8 @@ ansible_pipelining: true
 
 # The variables that you may set. The last two are for restore.yml.
 _assent_known_variables: [assent_packages, assent_folders, assent_applications, assent_databases, assent_files,
-                          assent_witness, assent_run_scripts, assent_tls, assent_metrics_token, assent_app_key_owner,
+                          assent_run_scripts, assent_tls, assent_metrics_token, assent_app_key_owner,
+                          assent_listen, assent_peer_listen, assent_agent_listen,
                           assent_lost, assent_backup]
 
 _assent_machines: "{{ groups['assent'] }}"
@@ -31,6 +32,9 @@ _assent_record: /etc/assent/.ansible-record
 # the metrics counts as the playbook's own, so that one set by hand causes no restart.
 _assent_wanted_record: |
   machines {{ _assent_machines | sort | to_json | hash('sha256') }}
+  {% if _assent_address_arguments %}
+  addresses {{ _assent_address_arguments | to_json | hash('sha256') }}
+  {% endif %}
   {% for _assent_key in _assent_present | sort %}
   {%   set _assent_database = assent_databases[_assent_key] %}
   resource.{{ _assent_key }} {{ [
@@ -69,11 +73,12 @@ _assent_saved_now: >-
 _assent_is_older_than_backup: "{{ hostvars[_assent_inviter]._assent_has_newer_backup | default(false) }}"
 _assent_needs_replacing: "{{ inventory_hostname in _assent_saved and not _assent_is_voter }}"
 _assent_needs_setup: "{{ _assent_differences | reject('==', 'metrics') | list | length > 0 }}"
-# A blank machine will inherit the inviter's choice, which may not be the inventory's.
-_assent_needs_witness: >-
-  {{ assent_witness is defined and (assent_witness != _assent_has_witness or not _assent_has_data) }}
-_assent_witness_option: >-
-  {{ [assent_witness | ternary('--witness=on', '--witness=off')] if assent_witness is defined else [] }}
+_assent_address_arguments: >-
+  {{ (['--listen', assent_listen] if assent_listen is defined else [])
+     + (['--peer-listen', assent_peer_listen] if assent_peer_listen is defined else [])
+     + (['--agent-listen', assent_agent_listen] if assent_agent_listen is defined else []) }}
+# New addresses restart a member's coordinator.
+_assent_moves_node: "{{ _assent_has_data and 'addresses' in _assent_differences }}"
 _assent_needs_tls: "{{ assent_tls is defined and _assent_tls_modes != [assent_tls] }}"
 # A new group starts in its mode. Any other machine inherits the group's.
 _assent_first_tls_arguments: "{{ ['--tls', assent_tls] if _assent_needs_tls and _assent_members == [] else [] }}"
@@ -100,7 +105,6 @@ _assent_plan: >-
      + (['replace this machine'] if _assent_needs_replacing else _assent_differences)
      + (['files'] if _assent_needs_files else [])
      + (['owner of app.key'] if _assent_needs_owner else [])
-     + (['witness'] if _assent_needs_witness else [])
      + (['tls'] if _assent_needs_tls else [])
      + _assent_to_remove | map('regex_replace', '^', 'remove ') | list }}
 # The upgraded machines that reach a leader

@@ -592,9 +592,19 @@ static void inspect_witness(struct agent *a, const struct txid *id, struct resou
     const struct witness_count none = {.log = question->witness.log};
     struct agent_inspection *q;
 
-    if (r->ops->witness == NULL)
+    if (r->ops->witness == NULL) {
         inspect_reply(a, id, r->name, NULL, "this kind of resource keeps no witness count");
-    else if ((q = inspection_new(a, id, r)) != NULL)
+        return;
+    }
+    q = inspection_new(a, id, r);
+    if (q == NULL)
+        return;
+    if (r->ops->declines_witness != NULL && r->ops->declines_witness(r->rm))
+        witness_done(q,
+                     &(struct witness_answer){
+                         .stored = none, .unkept = "its settings say witness=off", .is_declined = true},
+                     NULL);
+    else
         r->ops->witness(r->rm, rm_gate_is_open(r->gate) ? &question->witness : &none, witness_done, q);
 }
 

@@ -95,18 +95,19 @@ static void rm_mariadb_close(struct rm *rm, void (*closed)(void *arg), void *arg
     rm_pool_close(&rm_mariadb_of(rm)->pool, closed, arg);
 }
 
-#define SHARED_OPS                                                                                           \
-    .close = rm_mariadb_close, .resume = rm_pool_resume, .reconnect = rm_pool_reconnect,                     \
-    .begin = rm_mariadb_branch_begin, .exec = rm_mariadb_branch_exec, .prepare = rm_mariadb_branch_prepare,  \
-    .get_evidence = rm_mariadb_branch_get_evidence, .one_phase = rm_mariadb_branch_one_phase,                \
-    .abandon = rm_mariadb_branch_abandon, .end = rm_mariadb_branch_end,                                      \
-    .find_prepared = rm_mariadb_find_prepared, .commit = rm_mariadb_commit, .rollback = rm_mariadb_rollback, \
-    .status = rm_mariadb_status, .look_up = rm_mariadb_look_up, .cancel = rm_mariadb_cancel,                 \
-    .list = rm_mariadb_list, .committed = rm_mariadb_committed, .inspect = rm_mariadb_inspect,               \
-    .diagnose = rm_mariadb_diagnose, .check_setup = rm_mariadb_check_setup, .identify = rm_mariadb_identify, \
-    .try_login = rm_pool_try_login, .lineage = rm_mariadb_check_lineage, .verify = rm_mariadb_verify,        \
-    .witness = rm_mariadb_witness, .waits = rm_mariadb_waits, .restore_point = rm_mariadb_restore_point,     \
-    .name_prepared = rm_mariadb_name_prepared, .check_replicas = rm_mariadb_check_replicas
+#define SHARED_OPS                                                                                             \
+    .close = rm_mariadb_close, .resume = rm_pool_resume, .reconnect = rm_pool_reconnect,                       \
+    .begin = rm_mariadb_branch_begin, .exec = rm_mariadb_branch_exec, .prepare = rm_mariadb_branch_prepare,    \
+    .get_evidence = rm_mariadb_branch_get_evidence, .one_phase = rm_mariadb_branch_one_phase,                  \
+    .abandon = rm_mariadb_branch_abandon, .end = rm_mariadb_branch_end,                                        \
+    .find_prepared = rm_mariadb_find_prepared, .commit = rm_mariadb_commit, .rollback = rm_mariadb_rollback,   \
+    .status = rm_mariadb_status, .look_up = rm_mariadb_look_up, .cancel = rm_mariadb_cancel,                   \
+    .list = rm_mariadb_list, .committed = rm_mariadb_committed, .inspect = rm_mariadb_inspect,                 \
+    .diagnose = rm_mariadb_diagnose, .check_setup = rm_mariadb_check_setup, .identify = rm_mariadb_identify,   \
+    .try_login = rm_pool_try_login, .lineage = rm_mariadb_check_lineage, .verify = rm_mariadb_verify,          \
+    .witness = rm_mariadb_witness, .declines_witness = rm_mariadb_declines_witness, .waits = rm_mariadb_waits, \
+    .restore_point = rm_mariadb_restore_point, .name_prepared = rm_mariadb_name_prepared,                      \
+    .check_replicas = rm_mariadb_check_replicas
 
 const struct rm_ops rm_mariadb_ops = {
     .kind = "mariadb",

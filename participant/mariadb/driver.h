@@ -397,6 +397,7 @@ enum rm_refusal rm_mariadb_classify_refusal(const char *why);
 void rm_mariadb_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
 void rm_mariadb_verify(struct rm *rm, struct rm_verification *question, rm_text_cb done);
 void rm_mariadb_witness(struct rm *rm, const struct witness_count *given, rm_witness_cb done, void *arg);
+bool rm_mariadb_declines_witness(struct rm *rm);
 void rm_mariadb_identify(struct rm *rm, rm_text_cb done, void *arg);
 
 #endif

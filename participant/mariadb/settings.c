@@ -85,11 +85,13 @@ static int settings_store(struct rm_mariadb_settings *s, const struct pairs *p, 
         {.name = "ssl-mode", .type = CONF_EACH, .target = s, .each = settings_prefer_tls},
         RECEIPTS_KEYWORD(s),
         NEVER_PROMOTED_KEYWORD(s),
+        {.name = "witness", .type = CONF_BOOL, .target = &s->witness},
         {.name = NULL},
     };
     int rc;
 
-    *s = (struct rm_mariadb_settings){.port = 3306, .ssl_verify = true, .receipts_ms = 7u * 86400000u};
+    *s = (struct rm_mariadb_settings){
+        .port = 3306, .ssl_verify = true, .witness = true, .receipts_ms = 7u * 86400000u};
     s->says_password_file = pairs_find(p, "password_file") != NULL;
     rc = pairs_store(p, keys, e);
     if (rc == TX_OK)

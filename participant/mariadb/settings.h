@@ -18,6 +18,7 @@ struct rm_mariadb_settings {
     unsigned port;
     bool tls, ssl_verify; /* TLS is required if the settings ask for it or for verification, or name a file */
     bool prefers_tls;     /* counts if `tls` is false: use TLS if the server has it, as by default over TCP */
+    bool witness;         /* false: the agent leaves assent.witness alone */
     unsigned receipts_ms; /* receipts older than this are deleted */
 };
 

@@ -169,6 +169,11 @@ static void read_start(struct rm_mariadb_operation *op, struct rm_mariadb_conn *
     rm_mariadb_send(c, (const char *const[]){TABLE_SQL}, 1, false);
 }
 
+bool rm_mariadb_declines_witness(struct rm *rm)
+{
+    return !rm_mariadb_of(rm)->settings.witness;
+}
+
 void rm_mariadb_witness(struct rm *rm, const struct witness_count *given, rm_witness_cb done, void *arg)
 {
     struct witness *w = memory_require(1, sizeof *w, "an inquiry");

@@ -110,6 +110,7 @@ static int rm_pg_keep_settings(struct pg_rm *rm, const struct rm_options *option
     int rc = rm_pg_settings_split(&s, options->settings, e);
 
     strcpy(rm->never_promoted, s.never_promoted);
+    rm->declines_witness = strcmp(s.witness, "off") == 0;
     rm->assumes_durable = s.assume_durable || options->is_insecure;
     rm_pg_settings_release(&s);
     rm->settings = strdup(options->settings);
@@ -176,6 +177,7 @@ const struct rm_ops rm_postgresql_ops = {
     .lineage = rm_pg_check_lineage,
     .verify = rm_pg_verify,
     .witness = rm_pg_witness,
+    .declines_witness = rm_pg_declines_witness,
     .slots = rm_pg_slots,
     .restore_point = rm_pg_restore_point,
 };

@@ -201,7 +201,8 @@ struct pg_rm {
     struct rm_pool pool; /* must be first, because it is cast to this struct */
     char *settings;      /* see settings.h; owned */
     char never_promoted[PAIR_VALUE_SIZE];
-    bool assumes_durable; /* by the settings, or because the agent is insecure */
+    bool declines_witness; /* the settings say witness=off */
+    bool assumes_durable;  /* by the settings, or because the agent is insecure */
     struct {
         uint64_t tried_run, failed_run; /* the server_id.run of the last attempt, and of the last failure */
         uint64_t retry_ms;
@@ -611,6 +612,7 @@ void rm_pg_moment(struct rm *rm, rm_text_cb done, void *arg);
 void rm_pg_check_lineage(struct rm *rm, const struct rm_lineage *question, rm_lineage_cb done, void *arg);
 void rm_pg_verify(struct rm *rm, struct rm_verification *question, rm_text_cb done);
 void rm_pg_witness(struct rm *rm, const struct witness_count *given, rm_witness_cb done, void *arg);
+bool rm_pg_declines_witness(struct rm *rm);
 void rm_pg_slots(struct rm *rm, rm_text_cb done, void *arg);
 
 #endif

@@ -8,7 +8,7 @@
 static bool is_keyword(const char *keyword)
 {
     /* Keywords that this libpq may not know. The agent's libpq may be newer than that of txadmin. */
-    static const char others[] = " password_file never_promoted assume_durable "
+    static const char others[] = " password_file never_promoted assume_durable witness keepalive "
                                  " sslcrldir sslsni require_auth sslcertmode gssdelegation "
                                  "load_balance_hosts sslnegotiation min_protocol_version max_protocol_version "
                                  "sslkeylogfile oauth_issuer oauth_client_id oauth_scope ";
@@ -35,10 +35,10 @@ static int settings_check(const struct pairs *p, struct tx_error *e)
 {
     for (size_t i = 0; i < p->n; i++) {
         if (!is_keyword(p->items[i].keyword))
-            return pairs_refuse_keyword(
-                p, i,
-                "host, port, dbname, user, password_file, never_promoted, assume_durable or a keyword of libpq",
-                e);
+            return pairs_refuse_keyword(p, i,
+                                        "host, port, dbname, user, password_file, never_promoted, "
+                                        "assume_durable, witness, keepalive or a keyword of libpq",
+                                        e);
     }
     if (has_value(p, "never_promoted") && strlen(pairs_find(p, "never_promoted")) >= PAIR_VALUE_SIZE)
         return err_set(e, TX_EINVAL, "never_promoted is longer than %d bytes; give those standbys one name",
@@ -67,6 +67,8 @@ int rm_pg_settings_split(struct pg_settings *s, const char *text, struct tx_erro
     *s->password = '\0';
     settings_take(&p, "password_file", s->password_file);
     settings_take(&p, "never_promoted", s->never_promoted);
+    settings_take(&p, "witness", s->witness);
+    settings_take(&p, "keepalive", s->keepalive);
     s->assume_durable = pairs_has(&p, "assume_durable", "on");
     pairs_remove(&p, "assume_durable");
     s->conninfo = rc == TX_OK ? pairs_format(&p, "") : NULL;

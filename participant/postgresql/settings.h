@@ -1,4 +1,4 @@
-/* settings: a PostgreSQL resource's settings are libpq's connection string or URI, plus three keywords
+/* settings: a PostgreSQL resource's settings are libpq's connection string or URI, plus some keywords
  * that libpq does not know. password_file exists because libpq refuses its own passfile if a group may read it.
  */
 #ifndef ASSENT_PARTICIPANT_POSTGRESQL_SETTINGS_H
@@ -16,6 +16,8 @@ struct pg_settings {
     char password_file[PAIR_VALUE_SIZE];  /* "": none */
     char password[PASSWORD_SIZE];         /* "": none, which libpq ignores as a parameter */
     char never_promoted[PAIR_VALUE_SIZE]; /* standbys' application names, separated by commas, or "all" */
+    char witness[PAIR_VALUE_SIZE];        /* "on", "off" or "" */
+    char keepalive[PAIR_VALUE_SIZE];      /* "on", "off" or ""; only setup uses it */
     bool assume_durable;                  /* the server may have fsync = off */
 };
 

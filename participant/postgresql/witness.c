@@ -172,6 +172,11 @@ static void witness_start(struct pg_operation *op, struct pg_conn *c)
         rm_pg_send_routine(c, PG_ROUTINE_WITNESS, &(struct rm_statement){.text = TABLE_SQL});
 }
 
+bool rm_pg_declines_witness(struct rm *rm)
+{
+    return pg_rm_of(rm)->declines_witness;
+}
+
 void rm_pg_witness(struct rm *rm, const struct witness_count *given, rm_witness_cb done, void *arg)
 {
     struct pg_witness *w = memory_require(1, sizeof *w, "an inquiry");

@@ -316,6 +316,8 @@ struct rm_ops {
      * it is lower. The answer waits for no lock, disk or replica, so the next answer may bring a write's error.
      * NULL: this kind keeps no count. */
     void (*witness)(struct rm *rm, const struct witness_count *given, rm_witness_cb done, void *arg);
+    /* Whether the resource's settings say witness=off. NULL: they cannot. */
+    bool (*declines_witness)(struct rm *rm);
     /* Names the first few transactions that any program has prepared in the whole server; "": none. It may omit
      * those that end within a second. NULL: no other program prepares transactions in this kind. */
     void (*name_prepared)(struct rm *rm, rm_text_cb done, void *arg);

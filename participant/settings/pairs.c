@@ -138,6 +138,12 @@ static bool swallows_secret(const char *keyword, const char *value)
     return !secret_within(name) && secret_suspected(value);
 }
 
+static bool is_own_switch(const struct pairs *p, const char *keyword)
+{
+    return strcmp(keyword, "assume_durable") == 0 || strcmp(keyword, "witness") == 0 ||
+           (p->syntax == PAIRS_POSTGRESQL && strcmp(keyword, "keepalive") == 0);
+}
+
 int pairs_add(struct pairs *p, const char *keyword, const char *value, struct tx_error *e)
 {
     if (swallows_secret(keyword, value))
@@ -149,7 +155,7 @@ int pairs_add(struct pairs *p, const char *keyword, const char *value, struct tx
     if (strcmp(keyword, "port") == 0)
         return pairs_add_port(p, value, e);
     if (strcmp(keyword, "ssl") == 0 || strcmp(keyword, "ssl-verify") == 0 ||
-        strcmp(keyword, "assume_durable") == 0)
+        (is_own_switch(p, keyword) && *value != '\0')) /* for setup, an empty value removes a setting */
         return pairs_add_switch(p, keyword, value, e);
     return pairs_append(p, keyword, value, e);
 }

@@ -1,7 +1,7 @@
 /*
  * failover: measures how long each kind of crash makes a bystander wait. `make bench NAME=failover`.
  *
- * It runs three coordinators with a new installation's settings, and two PostgreSQL servers. The first has one
+ * It runs three coordinators with the default settings, and two PostgreSQL servers. The first has one
  * agent, and the second has two. The bystander is a client that commits continuously, while each fault of
  * failover_faults.c is repeated. Afterwards its results must agree with the databases.
  */

@@ -20,9 +20,6 @@
 
 enum { NODES = 3, SETTLE_MS = 60000 };
 
-/* The settings that txadmin setup gives a new installation. */
-static const char *const coordinator_flags[] = {"--silence_timeout=2s", NULL};
-
 /* The measurements around the leader's death. Times are those of transfer_now_us(), or 0 before the event. */
 struct failover {
     uint64_t killed_us;              /* just before the signal */
@@ -339,8 +336,7 @@ static int demo(void)
 
     printf("Starting two PostgreSQL servers, three coordinators and two agents …\n");
     fflush(stdout);
-    demo_open(&s.deployment, (struct deployment_options){
-                                 .name = "demo", .nodes = NODES, .coordinator_flags = coordinator_flags});
+    demo_open(&s.deployment, (struct deployment_options){.name = "demo", .nodes = NODES});
     printf("%d applications transfer money from bank_a to bank_b.\n\n", DEMO_APPLICATIONS);
     play(&s);
     ok = check(&s);
@@ -359,7 +355,7 @@ static int run(void)
     sigset_t set;
     int sig;
 
-    demo_open(&s, (struct deployment_options){.name = "run", .coordinator_flags = coordinator_flags});
+    demo_open(&s, (struct deployment_options){.name = "run"});
     for (int i = 0; i < 2; i++)
         world_sql(s.bank[i],
                   "ALTER TABLE accounts ADD CHECK (balance >= 0)"); /* the same as in examples/transfer.c */

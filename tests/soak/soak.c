@@ -59,7 +59,7 @@ static unsigned all_committed(const struct soak *s)
 static void watch_clients(struct soak *s)
 {
     unsigned all = all_committed(s);
-    unsigned stuck_ms = s->options.is_new_installation ? PATIENT_STUCK_MS : STUCK_MS;
+    unsigned stuck_ms = s->options.clients > SOAK_SHORT_CLIENTS ? PATIENT_STUCK_MS : STUCK_MS;
     uint64_t now = world_now_ms();
 
     for (unsigned i = 0; i < s->book.n_pages; i++) {
@@ -166,9 +166,8 @@ static void usage(FILE *out)
             "usage: soak [OPTION...]\n"
             "Random faults under load against coordinators, three database servers and their agents.\n\n"
             "  --coordinators N   1, 3 or 5 [3]\n"
-            "  --clients N        1 to 16 processes, of all kinds in turn [8; in a new installation 14]\n"
-            "  --new-installation silence_timeout=2s and default timeouts; no fault hits half of the\n"
-            "                     clients, and those must never count as silent\n"
+            "  --clients N        1 to 16 processes, of all kinds in turn. The first 8 have short timeouts.\n"
+            "                     No fault hits half of the others, which must never count as silent [15]\n"
             "  --minutes N        how long faults go on [1]\n"
             "  --seconds N        the same in seconds\n"
             "  --seed N           what is random; printed at the start [the time]\n"
@@ -189,7 +188,6 @@ static const struct option long_options[] = {
     {"pause", required_argument, NULL, 'p'},
     {"mariadb", required_argument, NULL, 'd'},
     {"mysql", required_argument, NULL, 'y'},
-    {"new-installation", no_argument, NULL, 'i'},
     {"json", no_argument, NULL, 'j'},
     {"verbose", no_argument, NULL, 'v'},
     {"forge", no_argument, NULL, 'f'},
@@ -235,9 +233,6 @@ static void take_option(struct soak_options *o, int c)
     case 'y':
         o->mysql = take_switch(optarg);
         break;
-    case 'i':
-        o->is_new_installation = true;
-        break;
     case 'j':
         o->json = true;
         break;
@@ -266,15 +261,14 @@ int main(int argc, char **argv)
 {
     static const struct world_client clients[] = {
         {"client", soak_client_main}, {"checker", soak_checker_main}, {NULL, NULL}};
-    struct soak_options options = {.nodes = 3, .seconds = 60, .pause_ms = 10, .mariadb = true};
+    struct soak_options options = {
+        .nodes = 3, .clients = SOAK_SHORT_CLIENTS + BOOK_MODES, .seconds = 60, .pause_ms = 10, .mariadb = true};
     int c;
 
     world_client_main(argc, argv, clients);
     options.seed = (uint64_t)time(NULL);
     while ((c = getopt_long(argc, argv, "", long_options, NULL)) != -1)
         take_option(&options, c);
-    if (options.clients == 0)
-        options.clients = options.is_new_installation ? 2 * BOOK_MODES : 8;
     if (optind < argc || !valid(&options)) {
         usage(stderr);
         return 2;

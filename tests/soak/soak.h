@@ -23,7 +23,8 @@ enum {
     SOAK_ACCOUNTS = 200,
     SOAK_BALANCE = 100000,
     SOAK_SETTLE_MS = 60000, /* longer than any recovery takes */
-    SOAK_SESSION_MS = 3000, /* the clients' session timeout, except in a new installation */
+    SOAK_SHORT_CLIENTS = 8, /* the first clients have the timeouts below, and the others libtx's defaults */
+    SOAK_SESSION_MS = 3000,
     SOAK_TRANSACTION_MS = 6000,
     /* commit timeout of half the clients; the rest use SOAK_HASTY_MS and are often in doubt */
     SOAK_COMMIT_MS = 8000,
@@ -35,8 +36,6 @@ struct soak_options {
     uint64_t seed;
     bool mysql;   /* bank_b is a MySQL server */
     bool mariadb; /* bank_c is a MariaDB server */
-    /* Uses silence_timeout and the default timeouts. The second half of the clients are bystanders. */
-    bool is_new_installation;
     bool json, verbose;
     bool forge; /* corrupts a bank at the end, to test that the checks notice */
 };

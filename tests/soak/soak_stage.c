@@ -163,8 +163,7 @@ static void open_bank(struct soak *s, unsigned i)
 
 static void open_group(struct soak *s)
 {
-    const char *const *flags = WORLD_ARGS("--segment_size=2M", "--snapshot_size=256k",
-                                          s->options.is_new_installation ? "--silence_timeout=2s" : NULL);
+    const char *const *flags = WORLD_ARGS("--segment_size=2M", "--snapshot_size=256k");
     unsigned n = s->options.nodes, all = n > 1 ? n + 1 : n;
 
     for (unsigned id = 1; id <= all; id++)
@@ -185,7 +184,7 @@ static void open_group(struct soak *s)
 void stage_open(struct soak *s)
 {
     struct world_options options = {.name = "soak"};
-    const char *const *flags = WORLD_ARGS(s->options.is_new_installation ? NULL : "--scan_interval=500ms");
+    const char *const *flags = WORLD_ARGS("--scan_interval=500ms");
 
     s->world = world_new(&options);
     snprintf(s->events, sizeof s->events, "%s", world_dir(s->world));
@@ -216,7 +215,8 @@ static void start_client(struct soak *s, unsigned slot)
 {
     char name[32], number[16], mode[16], pause[16], seed[32], where[BOOK_BANKS][WORLD_PATH_SIZE];
     struct book_page *page = &s->book.pages[slot];
-    bool is_bystander = s->options.is_new_installation && 2 * slot >= s->options.clients;
+    bool has_default_timeouts = slot >= SOAK_SHORT_CLIENTS;
+    bool is_bystander = has_default_timeouts && (slot + s->options.seed) % 2 == 0;
     struct world_process *process;
 
     snprintf(name, sizeof name, "client_%u", slot);
@@ -227,11 +227,10 @@ static void start_client(struct soak *s, unsigned slot)
     snprintf(page->path, sizeof page->path, "%.400s/%s.told", world_dir(s->world), name);
     for (unsigned i = 0; i < BOOK_BANKS; i++)
         stage_locate(stage_part(s, PART_SERVER, i)->server, where[i]);
-    process =
-        world_client_start(s->world, name, NULL,
-                           WORLD_ARGS("client", number, mode, pause, seed, page->path,
-                                      s->options.is_new_installation ? "default" : "short",
-                                      is_bystander ? "dawdles" : "hurries", where[0], where[1], where[2]));
+    process = world_client_start(
+        s->world, name, NULL,
+        WORLD_ARGS("client", number, mode, pause, seed, page->path, has_default_timeouts ? "default" : "short",
+                   is_bystander ? "dawdles" : "hurries", where[0], where[1], where[2]));
     add_part(s, PART_CLIENT, slot, process)->is_bystander = is_bystander;
     s->book.n_pages++;
 }

@@ -53,14 +53,13 @@ static const struct command commands[] = {
      "txadmin dev orders=postgresql://app:secret@localhost/orders jobs=redis://localhost\n"
      "eval \"$(txadmin dev --env)\"   # in another terminal"},
     {"setup", "", 0, 0,
-     "group join replace save database applications admin print-sql regrant witness tls directory listen "
+     "group join replace save database applications admin print-sql regrant tls directory listen "
      "peer-listen agent-listen ",
      "set up a node or a group on this machine", cmd_setup,
      "Prepares your databases, creates keys and settings in /etc/assent, starts a coordinator and an agent,\n"
      "and runs doctor. On a terminal it asks for what is missing. Run it again to add a database.\n"
      "With --group it also writes a folder for each other machine. Copy that there, and give it to --join.\n"
      "Repeat both after an interruption, or to spread a new database.\n"
-     "--witness alone only records the choice on this machine. It restarts nothing, and drops no table.\n"
      "--tls alone restarts both daemons in that mode, which matters only with tls_ca.\n"
      "\n"
      "sudo txadmin setup --applications app --database 'bank_a postgresql host=localhost dbname=bank'\n"
@@ -333,9 +332,6 @@ static const struct conf_key options[] = {
      "print the SQL or Redis commands instead of running them, and start nothing", 0, 0, NULL},
     {"regrant", CONF_BOOL, &parsed.setup.regrant, NULL, NULL,
      "grant the agent its optional rights in each --database again, also revoked ones", 0, 0, NULL},
-    {"witness", CONF_STRING, &parsed.setup.witness, NULL, "on|off",
-     "whether setup on this machine creates the table assent.witness [unchanged; on for a new node]", 0, 0,
-     NULL},
     {"tls", CONF_STRING, &parsed.setup.tls, NULL, "require|prefer",
      "prefer: with tls_ca, also accept certificates made from keys [unchanged]", 0, 0, NULL},
     {"directory", CONF_STRING, &parsed.setup.directory, NULL, "DIR",
@@ -458,6 +454,11 @@ static int option_read(int argc, char **argv, int *at, const struct command *com
     static char long_c[] = "--command", long_f[] = "--file";
     char invocation[64];
 
+    if (command != NULL && command->run == cmd_setup &&
+        strncmp(argv[*at], "--witness", strlen("--witness")) == 0)
+        return err_set(e, TX_EINVAL,
+                       "--witness is gone, because every database gets the table. Leave it out. To do without "
+                       "the table, add witness=off to the settings in --database");
     if (command != NULL && command->run == cmd_exec &&
         (strcmp(argv[*at], "-c") == 0 || strcmp(argv[*at], "-f") == 0))
         argv[*at] = argv[*at][1] == 'c' ? long_c : long_f;

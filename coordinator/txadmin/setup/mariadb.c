@@ -140,8 +140,9 @@ static void put_variables(FILE *f, const struct preamble *p, const struct setup 
     put_agent(f, d);
     /* The script cannot tell a new database from one in which the administrator has revoked every right. */
     fprintf(f, "SET @databases_are_known = %d;\n", is_known);
-    fprintf(f, "SET @new_installation = '%s', @regrant = '%s';\n", s->has_witnesses ? "on" : "off",
-            s->options->regrant ? "on" : "off");
+    fprintf(f, "SET @regrant = '%s';\n", s->options->regrant ? "on" : "off");
+    if (setup_database_value(d, "witness", NULL, value) != NULL)
+        setup_put_quoted(f, "SET @witness = ", value, ";\n");
 }
 
 /* Creates a new user with the hash or the password in @secret. A server that validates passwords refuses

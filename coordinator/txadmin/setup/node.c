@@ -17,10 +17,6 @@
 
 /* The first line of a keys file that setup has created. Purging the Debian packages looks for it too. */
 #define KEYS_FIRST_LINE "# Created by txadmin setup."
-/* Records that setup uses keepalive=on, so that later runs prepare their databases as the first one did. */
-#define KEYS_KEEPALIVE "# Setup prepares PostgreSQL with keepalive=on while this line is here."
-/* Records the choice of --witness. examples/ansible looks for this line too. */
-#define KEYS_WITNESS "# Setup creates the table assent.witness while this line is here."
 #define ANY_SERVER "*:*:*:*:" /* matches every connection in libpq's password file */
 /* Servers that validate passwords demand several kinds of characters. The secret is what follows this. */
 #define PASSWORD_PREFIX "Az1-By2_Cx3+"
@@ -168,11 +164,6 @@ int setup_open_node(struct setup *s, struct tx_error *e)
     if (setup_open_directory(s, e) != TX_OK || refuse_foreign_node(s, e) != TX_OK ||
         refuse_lost_key(s, "txcoordd.conf", "node1.key", e) != TX_OK)
         return e->code;
-    s->has_keepalive = !s->is_temporary && (!setup_has_file(s, "keys") || has_keys_line(s, KEYS_KEEPALIVE));
-    if (s->options->witness != NULL)
-        s->has_witnesses = strcmp(s->options->witness, "on") == 0;
-    else
-        s->has_witnesses = !s->is_temporary && (!setup_has_file(s, "keys") || has_keys_line(s, KEYS_WITNESS));
     return refuse_lost_key(s, "txagentd.conf", "agent.key", e);
 }
 
@@ -250,26 +241,6 @@ static int provide_key(const struct setup *s, const char *name, struct setup_own
     return rc;
 }
 
-static int set_unless_chosen(const struct setup *s, const char *file, const char *key, const char *value,
-                             struct tx_error *e)
-{
-    char present[SETUP_TEXT_SIZE] = "";
-    int rc = setup_read_setting(s, file, key, present, e);
-
-    if (rc != TX_OK || *present != '\0')
-        return rc;
-    return setup_write_setting(s, file, key, value, e);
-}
-
-/* Writes the settings that only a new node gets, unless the operator has chosen them. An existing node keeps
- * the daemon's defaults, because its programs may rely on them. */
-static int configure_new_node(const struct setup *s, struct tx_error *e)
-{
-    int rc = set_unless_chosen(s, "txcoordd.conf", "silence_timeout", "2s", e);
-
-    return rc == TX_OK ? set_unless_chosen(s, "txagentd.conf", "idle_timeout", "30s", e) : rc;
-}
-
 int setup_make_points_directory(const struct setup *s, struct tx_error *e)
 {
     char path[PATH_MAX];
@@ -287,8 +258,7 @@ int setup_create_keys(const struct setup *s, struct tx_error *e)
 
     if (setup_has_file(s, "keys"))
         return TX_OK;
-    if (setup_make_points_directory(s, e) != TX_OK || configure_new_node(s, e) != TX_OK ||
-        setup_plan_group(s, e) != TX_OK)
+    if (setup_make_points_directory(s, e) != TX_OK || setup_plan_group(s, e) != TX_OK)
         return e->code;
     fprintf(s->progress, "Creating keys in %s\n", s->directory);
     if (provide_key(s, "node1.key", s->coordinator, node, e) != TX_OK ||
@@ -297,50 +267,10 @@ int setup_create_keys(const struct setup *s, struct tx_error *e)
         provide_key(s, "app.key", s->person, app, e) != TX_OK)
         return e->code;
     snprintf(text, sizeof text,
-             "%s\n%snode1 coordinator %s\nagent1 agent %s %s\nops operator %s\napp %s %s%s\n",
-             s->is_temporary ? KEYS_FIRST_LINE : KEYS_FIRST_LINE "\n" KEYS_KEEPALIVE,
-             s->has_witnesses ? KEYS_WITNESS "\n" : "", node, agent, s->resources, ops,
-             s->is_temporary ? "client,agent,operator" : "client", app, s->is_temporary ? " * *" : "");
+             KEYS_FIRST_LINE "\nnode1 coordinator %s\nagent1 agent %s %s\nops operator %s\napp %s %s%s\n", node,
+             agent, s->resources, ops, s->is_temporary ? "client,agent,operator" : "client", app,
+             s->is_temporary ? " * *" : "");
     return setup_write_file(s, "keys", text, 0644, SETUP_SAME_OWNER, e);
-}
-
-/* Keeps whatever precedes the comment on its line, because that may be a key. */
-static int copy_without_witness(void *copy, char *line, unsigned number, struct tx_error *e)
-{
-    const char *comment = strstr(line, KEYS_WITNESS);
-
-    (void)number;
-    (void)e;
-    if (comment == NULL)
-        fprintf(copy, "%s\n", line);
-    else if (comment > line)
-        fprintf(copy, "%.*s\n", (int)(comment - line), line);
-    return TX_OK;
-}
-
-int setup_record_witness(const struct setup *s, struct tx_error *e)
-{
-    char *text = NULL;
-    size_t size_bytes;
-    bool has_failed;
-    FILE *copy;
-    int rc;
-
-    if (s->has_witnesses == has_keys_line(s, KEYS_WITNESS))
-        return TX_OK;
-    copy = open_memstream(&text, &size_bytes);
-    if (copy == NULL)
-        return err_set(e, TX_ENOMEM, "out of memory");
-    rc = setup_each_line(s, "keys", copy_without_witness, copy, e);
-    if (s->has_witnesses)
-        fputs(KEYS_WITNESS "\n", copy);
-    has_failed = ferror(copy);
-    if (fclose(copy) != 0 || has_failed)
-        rc = err_set(e, TX_ENOMEM, "out of memory");
-    if (rc == TX_OK)
-        rc = setup_write_file(s, "keys", text, 0644, SETUP_SAME_OWNER, e);
-    free(text);
-    return rc;
 }
 
 /* Settings */
@@ -432,8 +362,6 @@ int setup_create_node(struct setup *s, struct tx_error *e)
     setup_forget_logins();
     if (rc == TX_OK)
         rc = setup_create_keys(s, e);
-    if (rc == TX_OK)
-        rc = setup_record_witness(s, e);
     if (rc == TX_OK)
         rc = setup_write_tls(s, s->options->tls, e);
     if (rc == TX_OK)

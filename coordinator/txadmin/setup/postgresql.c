@@ -162,6 +162,10 @@ static int put_settings(struct setup_database *d, const struct pg_settings *spli
         setup_put_setting(f, "password_file", split->password_file);
     if (*split->never_promoted != '\0')
         setup_put_setting(f, "never_promoted", split->never_promoted);
+    if (*split->witness != '\0')
+        setup_put_setting(f, "witness", split->witness);
+    if (*split->keepalive != '\0')
+        setup_put_setting(f, "keepalive", split->keepalive);
     if (split->assume_durable)
         setup_put_setting(f, "assume_durable", "on");
     return setup_close_text(f, sizeof d->settings, e);
@@ -248,10 +252,11 @@ static void put_preamble(FILE *f, const struct setup *s, const struct setup_data
     setup_put_quoted(f, "\\set applications ", s->applications, "\n");
     if (setup_may_change_user(d))
         put_own_role(f, s, d);
-    if (s->has_keepalive)
-        fputs("\\set keepalive on\n", f);
+    if (setup_database_value(d, "keepalive", NULL, value) != NULL)
+        setup_put_quoted(f, "\\set keepalive ", value, "\n");
+    if (setup_database_value(d, "witness", NULL, value) != NULL)
+        setup_put_quoted(f, "\\set witness ", value, "\n");
     fprintf(f, "\\set regrant %s\n", s->options->regrant ? "on" : "off");
-    fprintf(f, "\\set new_installation %s\n", s->has_witnesses ? "on" : "off");
     put_scram_secret(f, password);
     fputs("SELECT format('CREATE ROLE %I LOGIN PASSWORD %L', :'agent', :'secret')\n"
           "WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent')\n\\gexec\n\n",
@@ -270,6 +275,12 @@ static bool is_agents_login(const char *keyword)
            strcmp(keyword, "service") == 0; /* the service is resolved already, and may contain a password */
 }
 
+static bool is_unknown_to_libpq(const char *keyword)
+{
+    return strcmp(keyword, "never_promoted") == 0 || strcmp(keyword, "assume_durable") == 0 ||
+           strcmp(keyword, "witness") == 0 || strcmp(keyword, "keepalive") == 0;
+}
+
 static void put_network_login(FILE *f, const struct setup *s, const struct setup_database *d)
 {
     char keyword[PAIR_KEYWORD_SIZE], value[PAIR_VALUE_SIZE], authority[PATH_MAX];
@@ -282,8 +293,7 @@ static void put_network_login(FILE *f, const struct setup *s, const struct setup
     if (home != NULL && access(authority, R_OK) == 0)
         setup_put_pair(f, "sslrootcert", authority);
     while (pair_read(&rest, keyword, value)) {
-        if (!is_agents_login(keyword) && strcmp(keyword, "never_promoted") != 0 &&
-            strcmp(keyword, "assume_durable") != 0)
+        if (!is_agents_login(keyword) && !is_unknown_to_libpq(keyword))
             setup_put_pair(f, keyword, value);
     }
 }

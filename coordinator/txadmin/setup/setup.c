@@ -18,19 +18,6 @@ static void *require_memory(size_t size_bytes)
     return memory_require(size_bytes, 1, "setup");
 }
 
-static int check_witness_option(const struct setup_options *o, struct tx_error *e)
-{
-    if (o->witness == NULL)
-        return TX_OK;
-    if (strcmp(o->witness, "on") != 0 && strcmp(o->witness, "off") != 0)
-        return err_set(e, TX_EINVAL, "--witness takes on or off");
-    if (o->join != NULL || o->replace || o->save)
-        return err_set(e, TX_EINVAL,
-                       "--join, --replace and --save prepare no database, so run setup --witness=%s separately",
-                       o->witness);
-    return TX_OK;
-}
-
 static int check_tls_option(const struct setup_options *o, struct tx_error *e)
 {
     if (o->tls == NULL)
@@ -60,7 +47,7 @@ int setup_begin(struct setup *s, const struct arguments *a, struct tx_error *e)
         return err_set(e, TX_EINVAL, "give either --json or --print-sql");
     if (a->setup.regrant && a->setup.n_databases == 0)
         return err_set(e, TX_EINVAL, "--regrant needs --database for each database that it is meant for");
-    if (check_witness_option(&a->setup, e) != TX_OK || check_tls_option(&a->setup, e) != TX_OK)
+    if (check_tls_option(&a->setup, e) != TX_OK)
         return e->code;
     if (a->setup.tls != NULL)
         unsetenv(GROUP_ENV_TLS); /* the shell may still have the former mode */
@@ -98,35 +85,13 @@ enum exit_status setup_report(const struct setup *s, const struct arguments *nod
     return status;
 }
 
-/* Whether --witness and --tls are the only changes that the options make to an existing node. */
-static bool changes_only_choices(const struct setup *s)
+/* Whether --tls is the only change that the options make to an existing node. */
+static bool changes_only_tls(const struct setup *s)
 {
     const struct setup_options *o = s->options;
 
-    return (o->witness != NULL || o->tls != NULL) && setup_has_file(s, "keys") && o->n_databases == 0 &&
-           o->applications == NULL && o->listen == NULL && o->peer_listen == NULL && o->agent_listen == NULL &&
-           !o->print_sql;
-}
-
-static enum exit_status change_witness(const struct setup *s, const struct arguments *a)
-{
-    struct tx_error e;
-    cJSON *answer;
-
-    if (setup_record_witness(s, &e) != TX_OK)
-        return setup_failed(a, &e);
-    fputs(s->has_witnesses ? "Setup on this machine creates the table assent.witness in each database that it "
-                             "prepares.\nTo add it to an existing one, run setup with its --database and "
-                             "--applications.\n"
-                           : "Setup on this machine does not create the table assent.witness.\nExisting tables "
-                             "stay, and agents keep their counts until you drop them.\n",
-          s->progress);
-    if (!a->json)
-        return EXIT_DONE;
-    answer = cJSON_CreateObject();
-    cJSON_AddBoolToObject(answer, "ok", true);
-    cJSON_AddBoolToObject(answer, "witness", s->has_witnesses);
-    return request_print_answer(answer);
+    return o->tls != NULL && setup_has_file(s, "keys") && o->n_databases == 0 && o->applications == NULL &&
+           o->listen == NULL && o->peer_listen == NULL && o->agent_listen == NULL && !o->print_sql;
 }
 
 /* Restarts the coordinator even if its mode stays, because the operator may have changed tls_ca. */
@@ -137,8 +102,7 @@ static enum exit_status change_tls(struct setup *s, const struct arguments *a)
     struct tx_error e;
     cJSON *answer;
 
-    if (setup_record_witness(s, &e) != TX_OK || setup_demand_restart(s, &e) != TX_OK ||
-        setup_write_tls(s, a->setup.tls, &e) != TX_OK)
+    if (setup_demand_restart(s, &e) != TX_OK || setup_write_tls(s, a->setup.tls, &e) != TX_OK)
         return setup_failed(a, &e);
     setup_forget_logins();
     status = setup_start_node(s, a, &node);
@@ -165,8 +129,8 @@ enum exit_status setup_single_node(const struct arguments *a)
 
     if (setup_begin(&s, a, &e) != TX_OK || setup_open_node(&s, &e) != TX_OK || setup_check_tls(&s, &e) != TX_OK)
         return setup_failed(a, &e);
-    if (changes_only_choices(&s))
-        return a->setup.tls != NULL ? change_tls(&s, a) : change_witness(&s, a);
+    if (changes_only_tls(&s))
+        return change_tls(&s, a);
     if (setup_read_plan(&s, &e) != TX_OK || setup_create_node(&s, &e) != TX_OK)
         return setup_failed(a, &e);
     if (a->setup.print_sql) {

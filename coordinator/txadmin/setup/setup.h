@@ -66,9 +66,7 @@ struct setup {
     char directory[SETUP_DIRECTORY_LIMIT + 1]; /* an absolute path */
     /* The node belongs to txadmin dev: its daemons end with this process, and app.key also suits txadmin. */
     bool is_temporary;
-    bool has_keepalive; /* PostgreSQL's script gets keepalive=on */
-    bool has_witnesses; /* the databases get assent.witness, unless a publication or the server prevents it */
-    bool keeps_agent;   /* a running agent has seen all its files, and need not restart */
+    bool keeps_agent; /* a running agent has seen all its files, and need not restart */
     struct setup_owner coordinator, agent, person;
     struct setup_database databases[SETUP_DATABASE_LIMIT];
     size_t n_databases;
@@ -249,8 +247,6 @@ int setup_configure_daemons(const struct setup *s, struct tx_error *e);
  * `password_keyword`, unless they are NULL. */
 int setup_write_resource(const struct setup *s, const struct setup_database *d, const char *user,
                          const char *password_keyword, struct tx_error *e);
-/* Makes the existing keys file say s->has_witnesses to later runs. Leaves it untouched if it already does. */
-int setup_record_witness(const struct setup *s, struct tx_error *e);
 /* Prepares the databases, and writes the keys and all settings. */
 int setup_create_node(struct setup *s, struct tx_error *e);
 

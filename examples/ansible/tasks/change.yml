@@ -20,6 +20,10 @@
   when: "'password' in _assent_databases[_assent_item]"
   no_log: true
 
+- name: Wait until the group can spare this node
+  ansible.builtin.include_tasks: await_nodes.yml
+  when: _assent_moves_node
+
 - name: Prepare the databases, and write the others' folders
   ansible.builtin.include_tasks: invite.yml
   when: _assent_is_inviter
@@ -28,11 +32,9 @@
   ansible.builtin.include_tasks: follow.yml
   when: not _assent_is_inviter and _assent_needs_setup
 
-- name: Record whether setup creates the witness table
-  ansible.builtin.include_tasks: setup.yml
-  vars:
-    _assent_arguments: "{{ _assent_witness_option }}"
-  when: _assent_needs_witness
+- name: Wait until the node is back at its new addresses
+  ansible.builtin.include_tasks: await_nodes.yml
+  when: _assent_moves_node
 
 - name: Take the absent databases from the agent
   ansible.builtin.include_tasks: remove.yml

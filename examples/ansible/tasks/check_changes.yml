@@ -20,8 +20,8 @@
       {{ _assent_to_unregister | map('regex_replace', '^', 'remove ') | list
          + (['packages'] if _assent_voting | map('extract', hostvars, '_assent_needs_packages') is any else [])
          + (['tls'] if assent_tls is defined and _assent_group_tls_modes != [assent_tls] else [])
-         + (['metrics'] if 'metrics' in _assent_voting | map('extract', hostvars, '_assent_differences') | flatten
-           else []) }}
+         + _assent_voting | map('extract', hostvars, '_assent_differences') | flatten
+           | select('in', ['metrics', 'addresses']) | unique | list }}
   run_once: true
 
 - name: Stop if an absent database cannot be drained

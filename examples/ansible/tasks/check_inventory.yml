@@ -103,14 +103,20 @@
     quiet: true
   run_once: true
 
-- name: Check the switches
+- name: Check the switch
   ansible.builtin.assert:
-    that: lookup('vars', _assent_item, default=false) is boolean
-    fail_msg: "{{ _assent_item }} must be true or false, without quotes."
+    that: assent_run_scripts | default(true) is boolean
+    fail_msg: assent_run_scripts must be true or false, without quotes.
     quiet: true
-  loop: [assent_witness, assent_run_scripts]
-  loop_control:
-    loop_var: _assent_item
+  any_errors_fatal: true
+
+- name: Stop before an unwanted witness table
+  ansible.builtin.assert:
+    that: assent_witness | default(true) is true
+    fail_msg: >-
+      assent_witness is gone, because every database gets the table assent.witness. Remove the variable. To do without
+      the table, add witness=off to the settings of each such database.
+    quiet: true
   any_errors_fatal: true
 
 # YAML reads an unquoted off as false.

@@ -4,7 +4,7 @@
   ansible.builtin.include_tasks: setup.yml
   vars:
     _assent_arguments: >-
-      {{ ['--group', _assent_machines | join(',')] + _assent_entry_arguments + _assent_witness_option
+      {{ ['--group', _assent_machines | join(',')] + _assent_entry_arguments + _assent_address_arguments
          + _assent_first_tls_arguments }}
     _assent_admin_password: "{{ _assent_entry_admin_password | string }}"
     _assent_renewed: ["{{ _assent_name }}"]
@@ -15,7 +15,7 @@
 - name: Write the folders for the machines that lag
   ansible.builtin.include_tasks: setup.yml
   vars:
-    _assent_arguments: [--group, "{{ _assent_machines | join(',') }}"]
+    _assent_arguments: "{{ ['--group', _assent_machines | join(',')] + _assent_address_arguments }}"
   when:
     - _assent_changed_databases == []
     - >-

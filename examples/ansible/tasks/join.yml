@@ -16,4 +16,5 @@
 - name: Join the group
   ansible.builtin.import_tasks: setup.yml
   vars:
-    _assent_arguments: "{{ ['--join', _assent_own_folder] + _assent_join_options | default([]) }}"
+    _assent_arguments: >-
+      {{ ['--join', _assent_own_folder] + _assent_address_arguments + _assent_join_options | default([]) }}

@@ -1,9 +1,9 @@
 # Finds out whether the machine has a node's data, and where it differs from the inventory.
 
-- name: Read the settings, the record of the last run, and the keys file
+- name: Read the settings and the record of the last run
   ansible.builtin.slurp:
     src: "{{ _assent_item }}"
-  loop: [/etc/assent/txcoordd.conf, /etc/assent/txagentd.conf, "{{ _assent_record }}", /etc/assent/keys]
+  loop: [/etc/assent/txcoordd.conf, /etc/assent/txagentd.conf, "{{ _assent_record }}"]
   loop_control:
     loop_var: _assent_item
   register: _assent_texts
@@ -25,8 +25,6 @@
     _assent_coordinator_settings: "{{ dict(_assent_decoded_texts[0] | regex_findall(_assent_setting)) }}"
     _assent_agent_settings: "{{ dict(_assent_decoded_texts[1] | regex_findall(_assent_setting)) }}"
     _assent_recorded: "{{ _assent_decoded_texts[2].splitlines() }}"
-    _assent_has_witness: >-
-      {{ '# Setup creates the table assent.witness while this line is here.' in _assent_decoded_texts[3] }}
     _assent_checksums: "{{ _assent_secrets.files | items2dict(key_name='path', value_name='checksum') }}"
   vars:
     _assent_decoded_texts: >-

@@ -1,11 +1,9 @@
-# Prepares the database _assent_name again. An upgrade must create no witness table, but setup records --witness=off as
-# the machine's choice, so a second command restores that.
+# Prepares the database _assent_name again.
 
 - name: Prepare the database again
   ansible.builtin.import_tasks: setup.yml
   vars:
-    _assent_arguments: "{{ _assent_entry_arguments + ['--witness=off'] }}"
-    _assent_final_arguments: "{{ ['--witness=on'] if _assent_has_witness else [] }}"
+    _assent_arguments: "{{ _assent_entry_arguments }}"
     _assent_admin_password: "{{ _assent_entry_admin_password | string }}"
     _assent_may_fail: true
 

@@ -2,7 +2,6 @@
 #   _assent_admin_password
 #   _assent_renewed          the databases whose lines setup must write anew. It would otherwise keep settings that the
 #                           inventory no longer has.
-#   _assent_final_arguments  for a second setup, which runs even if the first fails or Ansible is interrupted
 #   _assent_may_fail         true: the caller checks _assent_setup_has_failed
 
 - name: Delete the databases' old lines
@@ -21,9 +20,6 @@
       IFS= read -r password
       [ -z "$password" ] || export PGPASSWORD="$password" MYSQL_PWD="$password" REDISCLI_AUTH="$password"
       exec </dev/null 2>&1
-      {% if _assent_final_arguments | default([]) %}
-      trap 'txadmin setup {{ _assent_final_arguments | join(' ') }} >/dev/null || exit 1' EXIT
-      {% endif %}
       txadmin setup {{ _assent_arguments | map('quote') | join(' ') }}
     stdin: "{{ _assent_admin_password | default('') | string }}"
   register: _assent_setup

@@ -46,8 +46,6 @@ coordinators:
   # Further settings of txcoordd; see docs/reference/configuration.md.
   settings:
     election: 1s
-    # Set this in a new installation, to free a dead program's rows early. See "Silent programs" in docs/operations/daemons.md.
-    # silence_timeout: 2s
   env: [] # further variables, as in a container's "env"
   resources:
     requests: {cpu: 100m, memory: 256Mi}

@@ -381,6 +381,8 @@ cJSON *witness_answer_write(const struct witness_answer *a)
     json_add_number(o, "seal", a->stored.seal);
     if (a->is_table_unusable)
         cJSON_AddTrueToObject(o, "unusable");
+    if (a->is_declined)
+        cJSON_AddTrueToObject(o, "declined");
     if (a->write_error != NULL)
         cJSON_AddStringToObject(o, "write_error", a->write_error);
     cJSON_AddStringToObject(o, "unkept", a->unkept);
@@ -392,6 +394,7 @@ bool witness_answer_read(const cJSON *json, struct witness_answer *a)
     a->stored = get_witness_count(json);
     a->unkept = json_string(json, "unkept");
     a->is_table_unusable = json_is_true(json, "unusable");
+    a->is_declined = json_is_true(json, "declined");
     a->write_error = json_string(json, "write_error");
     return a->unkept != NULL && json_is_number(json_member(json, "count"));
 }

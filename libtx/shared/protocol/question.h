@@ -159,6 +159,7 @@ struct witness_answer {
     struct witness_count stored; /* what the database had before the question */
     const char *unkept;          /* why the database keeps no count; "": it does */
     bool is_table_unusable;      /* with `unkept`: the table exists */
+    bool is_declined;            /* with `unkept`: the operator has turned the count off */
     const char *write_error;     /* why the latest write has failed; NULL: it has not */
 };
 

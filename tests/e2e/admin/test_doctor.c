@@ -56,8 +56,12 @@ static bool are_registered(void *n)
 
 SUITE(.set_up = open_coordinator, .tear_down = close_coordinator);
 
-TEST(test_a_missing_silence_timeout_is_no_warning)
+TEST(test_silence_timeout_off_is_no_warning)
 {
+    world_process_kill(coordinator);
+    coordinator = world_coordinator_new(
+        world, "patient", WORLD_ARGS("--listen", world_coordinators(world), "--silence_timeout=0s"));
+    world_process_start_ready(coordinator, NULL);
     assert_admin(WORLD_ARGS("doctor"), DONE, "ok       silence_timeout           off|Silent programs");
 }
 

@@ -34,7 +34,7 @@ FIXTURE(open_world)
     kit.world = world_new(&(struct world_options){.name = "notes", .no_fsync = true, .fail = kit_fail});
     kit.bank[0] = world_server_new(kit.world, "bank_a", NULL);
     for (unsigned id = 1; id <= 3; id++)
-        kit.node[id] = world_node_new(kit.world, id, true, id < 3 ? WORLD_ARGS("--silence_timeout=2s") : NULL);
+        kit.node[id] = world_node_new(kit.world, id, true, id < 3 ? NULL : WORLD_ARGS("--silence_timeout=0s"));
     world_node_begin(kit.world, kit.node[1], 1);
     start_agent("first");
 }

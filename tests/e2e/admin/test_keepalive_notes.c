@@ -1,5 +1,5 @@
-/* test_keepalive_notes: what the setup script does with keepalive=on, and what it and doctor say about a
- * server's keepalive. The tests build on each other. */
+/* test_keepalive_notes: what the setup script does with the variable keepalive, and what it and doctor say
+ * about a server's keepalive. The tests build on each other. */
 #include <cjson/cJSON.h>
 #include <stdlib.h>
 #include <string.h>
@@ -52,6 +52,16 @@ static int count_warnings(void)
     return n;
 }
 
+TEST(test_the_script_takes_its_default_back)
+{
+    assert_role_has(
+        "assent_agent",
+        "tcp_keepalives_count=3 tcp_keepalives_idle=2 tcp_keepalives_interval=1 tcp_user_timeout=5000");
+    assert_script("postgres", WORLD_ARGS("keepalive=off"), "(1 row)");
+    assert_role_has("assent_agent", "");
+    world_server_end_sessions(kit.bank[0], "usename = 'assent_agent'");
+}
+
 TEST(test_a_slow_keepalive_is_a_note_and_no_warning)
 {
     int warnings;
@@ -79,16 +89,10 @@ TEST(test_values_of_the_kernel_are_unknown)
     kit_assert_admin(&kit, DOCTOR, DONE, NOTE "unknown, because it depends on the server's kernel");
 }
 
-TEST(test_the_script_sets_nothing_by_default)
-{
-    assert_script("postgres", WORLD_ARGS("applications=app"), "(1 row)");
-    assert_role_has("assent_agent", "");
-}
-
 TEST(test_the_script_keeps_a_chosen_value_and_reports_the_server)
 {
     world_sql(kit.bank[0], "ALTER ROLE assent_agent SET tcp_user_timeout = 9000");
-    assert_script("postgres", WORLD_ARGS("keepalive=on"),
+    assert_script("postgres", WORLD_ARGS("applications=app"),
                   "after 603 s, unless it uses a pooler. Set tcp_keepalives_idle = 2");
     assert_role_has(
         "assent_agent",
@@ -108,7 +112,7 @@ TEST(test_the_values_of_the_agents_role_do_not_count)
 
 TEST(test_a_roles_name_stays_text)
 {
-    assert_script("postgres", WORLD_ARGS("keepalive=on", "agent=a'$$ %s\""), "Note: ");
+    assert_script("postgres", WORLD_ARGS("agent=a'$$ %s\""), "Note: ");
     assert_role_has(
         "a''$$ %s\"",
         "tcp_keepalives_count=3 tcp_keepalives_idle=2 tcp_keepalives_interval=1 tcp_user_timeout=5000");
@@ -116,14 +120,14 @@ TEST(test_a_roles_name_stays_text)
 
 TEST(test_a_shared_role_gets_no_timeout)
 {
-    assert_script("postgres", WORLD_ARGS("keepalive=on", "agent=postgres"), "a role of its own");
+    assert_script("postgres", WORLD_ARGS("agent=postgres"), "a role of its own");
     assert_role_has("postgres", "");
 }
 
 TEST(test_a_refusal_only_warns)
 {
     world_sql(kit.bank[0], "CREATE ROLE foreign_agent LOGIN");
-    assert_script("app", WORLD_ARGS("keepalive=on", "agent=foreign_agent"),
+    assert_script("app", WORLD_ARGS("agent=foreign_agent"),
                   "WARNING:  keepalive=on has no effect on foreign_agent: permission denied");
     assert_role_has("foreign_agent", "");
 }

@@ -159,10 +159,8 @@ TEST(test_mistakes_change_nothing)
         {"setup --database=\"a postgresql $A\"{,}", "given twice"},
         {"setup --database={1..9}", "at most 8"},
         {"setup --regrant", "--regrant needs --database"},
-        {"setup --witness=yes", "--witness takes on or off"},
-        {"setup --witness=on", "name at least one database"},
-        {"setup --witness=on --join join", "run setup --witness=on separately"},
-        {"txadmin setup --witness=off --save", "run setup --witness=off separately"},
+        {"setup --witness=off", "add witness=off to the settings"},
+        {"add \"a postgresql $A witness=never\"", "witness: write on or off"},
         {"setup --json --insecure", "\"ok\":\tfalse"},
         {"mkdir -m 777 open; setup --directory open", "only you can write"},
     };
@@ -197,36 +195,12 @@ TEST(test_questions_lead_to_a_running_node)
     assert_command("stat -c %a \"$node\"/*.{key,pass} | uniq | xargs echo modes", 0, "modes 600\n");
 }
 
-TEST(test_only_a_first_run_sets_the_silence_timeout)
+TEST(test_the_timeouts_are_the_daemons_own)
 {
-    assert_command("cat \"$node/txcoordd.conf\"", 0, "silence_timeout = \"2s\"\n");
-    assert_command("sed -i /^silence_timeout/d \"$node/txcoordd.conf\"; add \"bank_a postgresql $A\" >said;"
-                   "grep -q silence_timeout said \"$node/txcoordd.conf\" || echo absent",
-                   0, "absent");
-}
-
-TEST(test_only_a_first_run_sets_the_idle_timeout)
-{
-    assert_command("cat \"$node/txagentd.conf\"", 0, "idle_timeout = \"30s\"\n");
-    assert_command("sed -i /^idle_timeout/d \"$node/txagentd.conf\"; add \"bank_a postgresql $A\" >said;"
-                   "grep -q idle_timeout \"$node/txagentd.conf\" || echo absent",
-                   0, "absent");
-}
-
-TEST(test_only_a_new_installation_passes_keepalive)
-{
-    assert_command(
-        "node=$PWD/lively; count() { add \"a postgresql $A\" --print-sql | grep -c 'set keepalive on' || :; };"
-        "first=$(count) second=$(count); sed -i /keepalive/d lively/keys; echo \"[$first $second $(count)]\"",
-        0, "[1 1 0]");
-}
-
-TEST(test_a_first_run_keeps_a_chosen_silence_timeout)
-{
-    assert_command("node=$PWD/chosen; mkdir -m 700 chosen; txcoordd --sample-config >chosen/txcoordd.conf;"
-                   "printf 'silence_timeout = 0s\\r\\n' >>chosen/txcoordd.conf;"
-                   "add \"a postgresql $A\" --print-sql; echo \"[$(grep ^silence chosen/txcoordd.conf)]\"",
-                   0, "[silence_timeout = 0s]");
+    assert_command("cd \"$node\"; if grep _timeout tx*d.conf; then false; fi;"
+                   "for d in txcoordd txagentd; do $d --check --config $d.conf; done |"
+                   "grep -E '^#?(silence|idle)_timeout' | xargs",
+                   0, "silence_timeout = 2s idle_timeout = 30s");
 }
 
 /* The operator has chosen both addresses before the first run. No variable names the coordinator. */
@@ -367,7 +341,7 @@ TEST(test_a_narrowed_user_keeps_its_database)
 
 TEST(test_a_new_user_may_use_an_existing_witness)
 {
-    assert_command("node=$PWD/witness; add \"w $K $B user=watcher\" --witness=off --print-sql >w.sql;"
+    assert_command("node=$PWD/witness; add \"w $K $B user=watcher\" --print-sql >w.sql;"
                    "$K --no-defaults -h 127.0.0.1 -P $b -u root <w.sql",
                    0, "ready");
     assert_int_equal(
@@ -465,46 +439,34 @@ static void assert_witness_tables(int expected)
         assert_int_equal(world_sql_number(kit.bank[i], WITNESS_TABLES), expected);
 }
 
-TEST(test_witness_alone_changes_only_its_line)
+static long long count_role_settings(void)
 {
-    assert_command("cp \"$node/keys\" before; sha256sum \"$node\"/*.{pid,conf} >sums;"
-                   "setup --witness=off; sha256sum -c sums; diff before \"$node/keys\"",
-                   1, "3d2\n< # Setup creates the table assent.witness while this line is here.\n");
+    return world_sql_number(kit.bank[0],
+                            "SELECT count(*) FROM pg_roles, unnest(rolconfig) WHERE rolname = 'assent_agent'");
+}
+
+TEST(test_settings_turn_the_witness_and_the_keepalive_off)
+{
     assert_witness_tables(1);
-    assert_command("setup --witness on; diff <(sort before) <(sort \"$node/keys\"); sha256sum -c sums;"
-                   "was=$(stat -c %i%z \"$node/keys\"); setup --witness=on --json;"
-                   "[ \"$was\" = \"$(stat -c %i%z \"$node/keys\")\" ]",
-                   0, "\"witness\":\ttrue");
-}
-
-/* That happens if the operator appends the sentence to a file without a final newline. */
-TEST(test_witness_off_keeps_a_key_on_the_same_line)
-{
-    assert_command("setup --witness=off; cp \"$node/keys\" before; truncate -s -1 \"$node/keys\";"
-                   "echo '# Setup creates the table assent.witness while this line is here.' >>\"$node/keys\";"
-                   "setup --witness=off; cmp before \"$node/keys\"",
-                   0, "");
-}
-
-TEST(test_witness_applies_to_the_databases_of_this_and_later_runs)
-{
+    assert_int_equal(count_role_settings(), 4);
     for (size_t i = 0; i < 2; i++)
         world_sql(kit.bank[i], "DROP TABLE assent.witness");
-    assert_command("add 'bank_a postgresql' --database \"bank_b $K\"", 0, "0 errors");
+    assert_command("add 'bank_a postgresql witness=off keepalive=no' --database \"bank_b $K witness=0\"", 0,
+                   "0 errors");
+    assert_command("add 'bank_a postgresql' --database \"bank_b $K\"", 0, "keeps its settings");
     assert_witness_tables(0);
-    world_sql(kit.bank[0], "CREATE PUBLICATION p FOR ALL TABLES");
-    assert_command("add 'bank_a postgresql' --witness=on", 0, "a publication FOR ALL TABLES");
-    assert_witness_tables(0);
-    world_sql(kit.bank[0], "DROP PUBLICATION p");
-    assert_command("add 'bank_a postgresql' --database \"bank_b $K\"", 0, "0 errors");
-    assert_witness_tables(1);
+    assert_int_equal(count_role_settings(), 0);
 }
 
-TEST(test_a_new_installation_can_do_without_the_witness)
+TEST(test_an_existing_node_gets_both_by_default)
 {
-    assert_command("node=$PWD/blind; add \"a postgresql $A\" --print-sql --witness=off >a.sql;"
-                   "grep -x '.set new_installation off' a.sql; grep -c witness blind/keys",
-                   1, "off\n0");
+    world_sql(kit.bank[0], "CREATE PUBLICATION p FOR ALL TABLES");
+    assert_command("add \"bank_a postgresql witness='' keepalive=''\"", 0, "a publication FOR ALL TABLES");
+    assert_witness_tables(0);
+    assert_int_equal(count_role_settings(), 4);
+    world_sql(kit.bank[0], "DROP PUBLICATION p");
+    assert_command("add 'bank_a postgresql' --database \"bank_b $K witness=''\"", 0, "0 errors");
+    assert_witness_tables(1);
 }
 
 TEST(test_printed_sql_works_and_quotes_names)

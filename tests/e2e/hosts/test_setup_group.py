@@ -37,7 +37,6 @@ def test_short_way_from_nothing(three):
     assert m1.voters() == [1]
     assert "All 3 machines are members" in m3.join(m1)
     assert m3.voters() == [1, 2, 3] and m3.agents("bank_a") == 3
-    assert 'silence_timeout = "2s"' in m2.read("txcoordd.conf")
     assert "committed" in m2.run(f"{AS_APP} {TRANSFER}")
     pid = m1.read("txcoordd.pid")
     assert json.loads(m1.setup(f"{GROUP} --json 2>/dev/null"))["errors"] == 0

@@ -30,14 +30,14 @@ static void run_as(const char *user, const char *conninfo, const char *sql)
 }
 
 /* Runs the setup script, and expects `left` among the remaining steps that it prints. NULL expects only the
- * step about the number of slots. */
+ * notes on the number of slots and on the keepalive. */
 static void set_up_with(const char *user, const char *variable, const char *left)
 {
     char conninfo[WORLD_PATH_SIZE];
     struct world_output o = world_psql(kit.world, shop(user, conninfo), "sql/setup-postgresql.sql",
                                        WORLD_ARGS("agent=shop_agent", "applications=clerk,stranger", variable));
 
-    if (o.code != 0 || strstr(o.text, left == NULL ? "(1 row)" : left) == NULL)
+    if (o.code != 0 || strstr(o.text, left == NULL ? "(2 rows)" : left) == NULL)
         fail_msg("%s: exit code %d: %s%s", user, o.code, o.text, o.error);
     world_output_release(&o);
 }

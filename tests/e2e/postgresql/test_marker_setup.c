@@ -19,7 +19,7 @@ static void run_setup(void)
     struct world_output o = world_psql(kit.world, world_server_conninfo(kit.bank[0], "postgres", conninfo),
                                        "sql/setup-postgresql.sql", WORLD_ARGS("applications=app"));
 
-    if (o.code != 0 || *o.error != '\0' || strstr(o.text, "(1 row)") == NULL)
+    if (o.code != 0 || *o.error != '\0' || strstr(o.text, "(2 rows)") == NULL) /* the slots and the keepalive */
         fail_msg("exit code %d: %s%s", o.code, o.text, o.error);
     world_output_release(&o);
 }
@@ -58,7 +58,7 @@ static void restart_agent(void)
 
 TEST(test_a_data_only_dump_loads)
 {
-    world_sql(kit.bank[0], "DROP TABLE assent.witness"); /* as in an upgraded installation */
+    world_sql(kit.bank[0], "DROP TABLE assent.witness"); /* as with witness=off */
     assert_dump_loads(kit.bank[0], "");
 }
 

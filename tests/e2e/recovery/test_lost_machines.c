@@ -87,7 +87,7 @@ static void check_rows_stay_locked(void **state)
 }
 
 static const struct trial controls[] = {
-    {"postgresql.keeps_an_agents_locks_by_default", "postgresql", "agent", VANISH_DEFAULTS},
+    {"postgresql.keeps_an_agents_locks_without_keepalive", "postgresql", "agent", VANISH_KEEPALIVE_OFF},
     {"mariadb.keeps_prepared_locks_by_default", "mariadb", "prepared", VANISH_INSTALLED},
     {"mysql.keeps_an_agents_locks_by_default", "mysql", "agent", VANISH_INSTALLED},
 };

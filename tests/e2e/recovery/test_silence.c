@@ -1,4 +1,4 @@
-/* test_silence: programs that freeze or dawdle, with a new installation's silence_timeout and libtx's defaults.
+/* test_silence: programs that freeze or dawdle, with the defaults of the coordinator and of libtx.
  */
 #include <signal.h>
 #include <stdio.h>
@@ -121,8 +121,7 @@ static void freeze(const char *script, const char *attempts, const char *env, co
     kit_assert_admin(&kit, WORLD_ARGS("status"), 0, " 0 expired");
 }
 
-KIT(.nodes = 3, .mariadb = true, .stock = true, .settings = WORLD_ARGS("log-bin=binlog", "sync-binlog=1"),
-    .coordinator_flags = WORLD_ARGS("--silence_timeout=2s"));
+KIT(.nodes = 3, .mariadb = true, .stock = true, .settings = WORLD_ARGS("log-bin=binlog", "sync-binlog=1"));
 
 TEST(test_prepared_branch)
 {

@@ -41,23 +41,23 @@ SUITE(.only_if = world_lacks_mysql);
 
 TEST(test_three_coordinators_and_mariadb)
 {
-    run("--coordinators 3 --seconds 25 --mariadb on");
+    run("--clients 8 --coordinators 3 --seconds 25 --mariadb on");
 }
 
 /* A short run is enough to show that clients work with a list of five coordinators. */
 TEST(test_five_coordinators)
 {
-    run("--coordinators 5 --seconds 8 --mariadb off");
+    run("--clients 8 --coordinators 5 --seconds 8 --mariadb off");
 }
 
 TEST(test_one_coordinator)
 {
-    run("--coordinators 1 --seconds 10 --mariadb off");
+    run("--clients 8 --coordinators 1 --seconds 10 --mariadb off");
 }
 
-TEST(test_new_installation)
+TEST(test_clients_with_default_timeouts)
 {
-    run("--new-installation --seconds 15 --mariadb off");
+    run("--seconds 15 --mariadb off");
 }
 
 /* --forge deletes a receipt from one bank, outside any distributed transaction. */
@@ -68,8 +68,8 @@ TEST(test_falsified_bank_is_found)
     FILE *f;
 
     soak_path(path, sizeof path);
-    snprintf(command, sizeof command, "'%s' --seed %s --coordinators 1 --seconds 1 --mariadb off --forge 2>&1",
-             path, SEED);
+    snprintf(command, sizeof command,
+             "'%s' --seed %s --clients 8 --coordinators 1 --seconds 1 --mariadb off --forge 2>&1", path, SEED);
     f = popen(command, "r");
     assert_non_null(f);
     while (fgets(line, sizeof line, f) != NULL)
@@ -82,5 +82,5 @@ SUITE(.only_if = world_is_mysql);
 
 TEST(test_postgresql_mariadb_and_mysql)
 {
-    run("--coordinators 3 --seconds 20 --mariadb on --mysql on");
+    run("--clients 8 --coordinators 3 --seconds 20 --mariadb on --mysql on");
 }

@@ -62,7 +62,7 @@ TEST(test_postgresql_goes_on_after_any_refused_step)
     world_sql(postgresql, "DROP TABLE assent.witness; DROP FUNCTION assent.discard_row()");
     for (size_t i = 0; i < sizeof tags / sizeof *tags; i++) {
         refuse(tags[i]);
-        assert_output(set_up_postgresql("new_installation=on"), true, NO_TABLE ": against the rules");
+        assert_output(set_up_postgresql("applications=app"), true, NO_TABLE ": against the rules");
         assert_int_equal(count_objects(), 0);
     }
 }
@@ -77,7 +77,7 @@ TEST(test_postgresql_fails_last_if_the_table_was_requested)
 TEST(test_postgresql_names_the_publication_as_the_reason)
 {
     world_sql(postgresql, "DROP EVENT TRIGGER refuse; CREATE PUBLICATION p FOR ALL TABLES");
-    assert_output(set_up_postgresql("new_installation=on"), true, NO_TABLE ": a publication FOR ALL TABLES");
+    assert_output(set_up_postgresql("applications=app"), true, NO_TABLE ": a publication FOR ALL TABLES");
     assert_int_equal(count_objects(), 0);
 }
 
@@ -88,8 +88,7 @@ TEST(test_postgresql_keeps_a_working_table)
     world_sql(postgresql, "DROP PUBLICATION p; INSERT INTO assent.witness VALUES (1, 'bank_a', 7, 1);"
                           "CREATE ROLE other SUPERUSER; ALTER TABLE assent.witness OWNER TO other");
     refuse("CREATE TABLE");
-    assert_output(set_up_postgresql("new_installation=on"), true,
-                  "assent.witness as it was: against the rules");
+    assert_output(set_up_postgresql("applications=app"), true, "assent.witness as it was: against the rules");
     assert_int_equal(world_sql_number(postgresql, "SELECT count FROM assent.witness"), 7);
 }
 
@@ -113,7 +112,7 @@ TEST(test_mariadb_keeps_a_working_table)
               world_is_mysql() ? ", XA_RECOVER_ADMIN" : "");
     world_sql(mariadb, "GRANT ALL ON bank.* TO dba@'127.0.0.1' WITH GRANT OPTION");
     world_sql(mariadb, "GRANT ALL ON assent.receipt TO dba@'127.0.0.1' WITH GRANT OPTION");
-    assert_output(world_server_script(mariadb, "dba", "setup", AGENT "@new_installation = 'on'"), true,
+    assert_output(world_server_script(mariadb, "dba", "setup", AGENT "@witness = NULL"), true,
                   "assent.witness as it was: ");
     assert_int_equal(count_tables(), 1);
 }
@@ -123,8 +122,7 @@ TEST(test_mariadb_takes_its_table_back_after_a_refused_grant)
     world_sql(mariadb, "DROP TABLE assent.witness");
     assert_output(world_server_script(mariadb, "dba", "setup", AGENT "@witness = 'on'"), false, "denied");
     assert_int_equal(count_tables(), 0);
-    assert_output(world_server_script(mariadb, "dba", "setup", AGENT "@new_installation = 'on'"), true,
-                  NO_TABLE);
+    assert_output(world_server_script(mariadb, "dba", "setup", AGENT "@witness = NULL"), true, NO_TABLE);
     assert_int_equal(count_tables(), 0);
 }
 

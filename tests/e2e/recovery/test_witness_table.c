@@ -123,32 +123,62 @@ TEST(test_dumps_load_as_before)
     assert_false(world_process_logged(kit.coordinator, "event=old_image"));
 }
 
-TEST(test_an_upgraded_installation_must_opt_in)
+TEST(test_doctor_warns_of_databases_without_the_table)
 {
     world_sql(kit.bank[0], "DROP TABLE assent.witness");
-    world_sql(kit.bank[0], "CREATE DATABASE further");
     world_sql(kit.bank[1], "DROP TABLE assent.witness");
-    assert_false(set_up_postgresql("bank", WORLD_ARGS("applications=app")));
-    assert_false(set_up_postgresql("bank", WORLD_ARGS("agent=second_agent")));
-    assert_false(set_up_postgresql("further", WORLD_ARGS("applications=app")));
-    assert_false(set_up_mariadb("SET @agent = 'assent_agent@127.0.0.1'"));
+    assert_false(set_up_postgresql("bank", WORLD_ARGS("witness=off")));
+    assert_false(set_up_mariadb("SET @agent = 'assent_agent@127.0.0.1', @witness = 'off'"));
     world_process_kill(kit.coordinator);
     world_sql(kit.bank[1], "SET GLOBAL log_output = 'TABLE', general_log = ON");
     world_process_start_ready(kit.coordinator, NULL);
     kit_await_admin(&kit, WORLD_ARGS("doctor"), DONE, "(the agent finds no table assent.witness) and 1 more");
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), DONE, "warning  witness                   missing in bank_");
     world_sql(kit.bank[1], "SET GLOBAL general_log = OFF");
     assert_int_equal(
         world_sql_number(kit.bank[1],
                          "SELECT COUNT(*) FROM mysql.general_log WHERE INSTR(argument, 'assent.witness')"),
         0);
     assert_false(world_server_logged(kit.bank[0], "\"assent.witness\" does not exist"));
+}
 
+TEST(test_the_scripts_add_the_table_to_every_prepared_database)
+{
+    world_sql(kit.bank[0], "CREATE DATABASE further");
+    assert_true(set_up_postgresql("further", WORLD_ARGS("applications=app")));
     world_sql(kit.bank[0], "ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO app");
-    assert_true(set_up_postgresql("bank", WORLD_ARGS("witness=on")));
+    assert_true(set_up_postgresql("bank", WORLD_ARGS("applications=app")));
     assert_int_equal(
         world_sql_number(kit.bank[0], "SELECT has_table_privilege('app', 'assent.witness', 'UPDATE')::int"), 0);
-    assert_true(set_up_mariadb("SET @agent = 'assent_agent@127.0.0.1', @witness = 'on'"));
+    assert_true(set_up_mariadb("SET @agent = 'assent_agent@127.0.0.1'"));
     await_counts();
+}
+
+TEST(test_a_setting_turns_the_count_off_without_a_warning)
+{
+    char conninfo[WORLD_PATH_SIZE], flag[2 * WORLD_PATH_SIZE];
+    struct world_process *agents[2];
+    struct world_output o;
+
+    for (size_t i = 0; i < 2; i++) {
+        world_process_kill(kit.agent[i]);
+        world_sql(kit.bank[i], "DELETE FROM assent.witness");
+        snprintf(flag, sizeof flag, "--resource.%s=%s %s witness=off", i == 0 ? "bank_a" : "bank_b",
+                 world_server_kind(kit.bank[i]), world_server_conninfo(kit.bank[i], "assent_agent", conninfo));
+        agents[i] = world_agent_new(kit.world, i == 0 ? "off_a" : "off_b", NULL, 0, WORLD_ARGS(flag));
+        world_process_start_ready(agents[i], NULL);
+    }
+    world_process_kill(kit.coordinator);
+    world_process_start_ready(kit.coordinator, NULL);
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), DONE, "(its settings say witness=off) and 1 more");
+    o = world_admin(kit.world, WORLD_ARGS("doctor"));
+    assert_null(strstr(o.text, "warning  witness"));
+    world_output_release(&o);
+    for (size_t i = 0; i < 2; i++) {
+        assert_int_equal(world_sql_number(kit.bank[i], ROWS), 0);
+        assert_int_equal(world_process_stop(agents[i]), 0);
+        world_process_start_ready(kit.agent[i], NULL);
+    }
 }
 
 TEST(test_a_repeated_setup_does_not_wait_for_a_dump)

@@ -170,10 +170,7 @@ void shop_open(struct shop *s, unsigned nodes, bool has_nginx)
                                 [STOCK] = {.name = "stock", .table = "reservations"},
                                 [BILLING] = {.name = "billing", .table = "charges"}}};
     deployment_open(&s->deployment,
-                    &(struct deployment_options){.name = "shop",
-                                                 .no_fsync = true,
-                                                 .nodes = nodes,
-                                                 .coordinator_flags = WORLD_ARGS("--silence_timeout=2s")});
+                    &(struct deployment_options){.name = "shop", .no_fsync = true, .nodes = nodes});
     s->world = s->deployment.world;
     for (enum shop_part_id id = ORDERS; id < SHOP_PARTS; id++) {
         add_key(s, &s->part[id]);

@@ -2,11 +2,11 @@
  * has two PostgreSQL servers, a standby of bank_b, MariaDB, the example service and Redis. `rules` has four
  * servers of each kind instead, and `integrations` two of each and Redis. `calls` has one of each, whose agent
  * seldom scans. The variables STAGE_* say where they are. With STAGE_WITH_PGPOOL=1, `test` also has Pgpool-II
- * in front of bank_b and its standby. With STAGE_AS_UPGRADED=1, it has no silence_timeout, like an upgraded
- * installation. With STAGE_WITH_AUTHORITY=1, the daemons of `test` and the command have certificates of an
+ * in front of bank_b and its standby.
+ * With STAGE_WITH_AUTHORITY=1, the daemons of `test` and the command have certificates of an
  * authority, and PostgreSQL offers TLS too. STAGE_SSLMODE says whether it does.
  *
- * `jms` has three coordinators with setup's settings, bank_a with PgBouncer, and bank_m. It restarts a
+ * `jms` has three coordinators, bank_a with PgBouncer, and bank_m. It restarts a
  * coordinator that dies. The command can move a request to STAGE_KILL_FILE, which is removed when it is done:
  * "leader" kills the leader, and "all [NAME=VALUE]" restarts all nodes, with that variable.
  *
@@ -24,10 +24,8 @@
 
 enum { ACCOUNTS = 100, BALANCE = 1000, NODES = 3, POLL_MS = 20, FLAG_LIMIT = 16 };
 
-/* Many tests wait for the deadlock detector, for the rollback of a killed example, or for an agent's scan. */
-static const char *const test_flags[] = {"--silence_timeout=2s", "--snapshot_clients=client",
-                                         "--deadlock_timeout=200ms", NULL};
-static const char *const *const upgraded_test_flags = test_flags + 1;
+/* Many tests wait for the deadlock detector, or for an agent's scan. */
+static const char *const test_flags[] = {"--snapshot_clients=client", "--deadlock_timeout=200ms", NULL};
 static const char *const agent_test_flags[] = {"--scan_interval=500ms", NULL};
 
 static struct world_pooler pgpool, pgbouncer;
@@ -144,11 +142,10 @@ static void open_stage(struct world *w)
                                     open_mariadb_bank(w, "bank_m", "STAGE_BANK_M_PORT")};
     char conninfo[WORLD_PATH_SIZE];
     struct world_server *standby;
-    const char *const *flags = getenv("STAGE_AS_UPGRADED") != NULL ? upgraded_test_flags : test_flags;
 
     if (has_authority())
         export_certificate(w);
-    start_daemon(world_coordinator_new(w, "coordinator", add_certificate(flags)), "STAGE_COORDINATOR_PID");
+    start_daemon(world_coordinator_new(w, "coordinator", add_certificate(test_flags)), "STAGE_COORDINATOR_PID");
     standby = world_standby_new(w, "standby", banks[1], false);
     setenv("STAGE_STANDBY", world_server_conninfo(standby, "app", conninfo), 1);
     if (getenv("STAGE_WITH_PGPOOL") != NULL) {
@@ -190,7 +187,7 @@ static void open_jms_stage(struct world *w)
     char path[WORLD_PATH_SIZE];
 
     for (unsigned i = 0; i < NODES; i++)
-        nodes[i] = world_node_new(w, i + 1, true, WORLD_ARGS("--silence_timeout=2s"));
+        nodes[i] = world_node_new(w, i + 1, true, NULL);
     world_node_begin(w, nodes[0], 1);
     for (unsigned i = 1; i < NODES; i++)
         world_node_add(w, nodes[i], i + 1);

@@ -318,7 +318,7 @@ static void test_positions(void **state)
 static void test_scripts(void **state)
 {
     static const char variables[] = "SET @agent = 'assent_agent@127.0.0.1', @applications = 'app@127.0.0.1', "
-                                    "@databases = 'bank', @witness = 'on'";
+                                    "@databases = 'bank'";
     const struct section *s = *state;
     char text[WORLD_PATH_SIZE];
     struct world_output o;
@@ -327,7 +327,7 @@ static void test_scripts(void **state)
     world_sql(servers[BANK_A], "SET client_min_messages = error; DROP SCHEMA assent CASCADE");
     world_server_conninfo(servers[BANK_A], "postgres", text);
     shell("psql -X '%s' -v applications=app -f sql/setup-postgresql.sql", text);
-    o = world_psql(kit.world, text, "sql/setup-postgresql.sql", WORLD_ARGS("applications=app", "witness=on"));
+    o = world_psql(kit.world, text, "sql/setup-postgresql.sql", WORLD_ARGS("applications=app"));
     assert_string_equal(o.error, "");
     world_output_release(&o);
     assert_int_equal(world_sql_number(servers[BANK_A], "SELECT count(to_regclass('assent.marker'))"), 0);

@@ -81,7 +81,7 @@ static inline void sample_pin_server(struct world_server *s, uint64_t system)
               SAMPLE_SCHEMA_OID - 1);
     assert_int_equal(world_sql_number(s, "SELECT 'assent'::regnamespace::oid"), SAMPLE_SCHEMA_OID);
     o = world_psql(kit.world, world_server_conninfo(s, "postgres", conninfo), "sql/setup-postgresql.sql",
-                   WORLD_ARGS("applications=app", "witness=on"));
+                   WORLD_ARGS("applications=app"));
     assert_int_equal(o.code, 0);
     world_output_release(&o);
 }

@@ -51,12 +51,11 @@ static void tune_kernel(const struct vanish *v, const char *heading)
 
 /* Databases */
 
-static void tune_role(const struct vanish *v, const struct world_server *s)
+static void turn_keepalive_off(const struct vanish *v, const struct world_server *s)
 {
     char conninfo[WORLD_PATH_SIZE];
-    struct world_output o =
-        world_psql(v->world, world_server_conninfo(s, "postgres", conninfo), "sql/setup-postgresql.sql",
-                   WORLD_ARGS("applications=app", "keepalive=on"));
+    struct world_output o = world_psql(v->world, world_server_conninfo(s, "postgres", conninfo),
+                                       "sql/setup-postgresql.sql", WORLD_ARGS("keepalive=off"));
 
     if (o.code != 0)
         world_fail(v->world, "sql/setup-postgresql.sql: %s", o.error);
@@ -83,8 +82,8 @@ static struct world_server *start_server(const struct vanish *v, const char *nam
     }
     s = world_server_new(v->world, name, &options);
     free(settings.text);
-    if (options.dialect == NULL && v->settings != VANISH_DEFAULTS)
-        tune_role(v, s);
+    if (options.dialect == NULL && v->settings == VANISH_KEEPALIVE_OFF)
+        turn_keepalive_off(v, s);
     world_accounts(s, VANISH_ACCOUNTS, 0);
     return s;
 }
@@ -147,7 +146,7 @@ static void start_daemons(struct vanish *v)
     char resource[2 * WORLD_PATH_SIZE];
 
     for (unsigned i = 0; i < VANISH_NODES; i++)
-        v->node[i] = world_node_new(w, i + 1, true, WORLD_ARGS("--silence_timeout=2s"));
+        v->node[i] = world_node_new(w, i + 1, true, NULL);
     world_node_begin(w, v->node[0], 1);
     for (unsigned i = 1; i < VANISH_NODES; i++)
         world_node_add(w, v->node[i], i + 1);

@@ -10,9 +10,9 @@
 enum { VANISH_NODES = 3, VANISH_ACCOUNTS = 32, VANISH_PATIENCE_MS = 90000 };
 
 enum vanish_settings {
-    VANISH_DEFAULTS,  /* the servers' own */
-    VANISH_INSTALLED, /* a new installation's: the agent's role has keepalive=on */
-    VANISH_RECIPE,    /* a new installation's, and the recipe as the manual prints it */
+    VANISH_KEEPALIVE_OFF, /* the agent's role has the server's own values */
+    VANISH_INSTALLED,     /* the setup script's defaults */
+    VANISH_RECIPE,        /* the script's defaults, and the recipe as the manual prints it */
 };
 
 struct vanish;

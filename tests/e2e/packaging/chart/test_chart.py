@@ -250,11 +250,9 @@ def test_the_values_of_a_release_are_enough(tmp_path: Path, release: str) -> Non
     assert render(BASIC, "--is-upgrade", chart=copy) == render(BASIC, "--is-upgrade")
 
 
-def test_only_the_users_values_set_the_silence_timeout() -> None:
-    """A default of the chart would also reach existing groups, with their next upgrade."""
-    assert "silence_timeout" not in str(render(BASIC, "--is-upgrade"))
-    chosen = render({**BASIC, "coordinators": {"settings": {"silence_timeout": "2s"}}})
-    assert {"--silence_timeout=2s", "--election=1s"} <= set(container(chosen, "StatefulSet")["args"])
+def test_the_users_settings_join_those_of_the_chart() -> None:
+    chosen = render({**BASIC, "coordinators": {"settings": {"silence_timeout": "0s"}}})
+    assert {"--silence_timeout=0s", "--election=1s"} <= set(container(chosen, "StatefulSet")["args"])
 
 
 # Monitoring
