@@ -7,10 +7,10 @@
 # Sends each task through the connection, so that no secret passes through a module's temporary file.
 ansible_pipelining: true
 
-# The variables that you may set. The last two are for restore.yml.
+# The variables that you may set. The last two are for restore.yml. assent_witness can only be true.
 _assent_known_variables: [assent_packages, assent_folders, assent_applications, assent_databases, assent_files,
                           assent_run_scripts, assent_tls, assent_metrics_token, assent_app_key_owner,
-                          assent_listen, assent_peer_listen, assent_agent_listen,
+                          assent_listen, assent_peer_listen, assent_agent_listen, assent_witness,
                           assent_lost, assent_backup]
 
 _assent_machines: "{{ groups['assent'] }}"
