@@ -23,7 +23,6 @@
 #include "coordinator/leader/pause/client_pause.h"
 #include "coordinator/leader/pause/commit_pause.h"
 #include "coordinator/leader/recovery/lineage.h"
-#include "coordinator/leader/recovery/original.h"
 #include "coordinator/leader/recovery/primary.h"
 #include "coordinator/leader/recovery/recovery.h"
 #include "coordinator/leader/recovery/restore_xid.h"
@@ -45,7 +44,6 @@ const struct leader_part *const leader_parts[] = {
     &witness_part,
     &recovery_part,
     &stale_reports_part,
-    &original_part,
     &restore_xid_part,
     &primary_part,
     &lineage_part,

@@ -169,8 +169,10 @@ uint64_t ledger_restored_ms(const struct ledger *l);
 bool ledger_awaits_confirmation(const struct ledger *l);
 /* Returns whether the restore that awaits confirmation was one in place (RECORD_OLD_IMAGE). */
 bool ledger_is_old_image(const struct ledger *l);
-/* Returns true if the session is known to have been open at the backup or restore point. */
-bool ledger_was_ended_by_restore(const struct ledger *l, uint64_t session);
+/* ◆ Returns whether the group that this one was restored from may still commit the transaction, or may have. A
+ * restore can be a rehearsal whose agents reach that group's databases, so this holds for every undecided
+ * transaction of an earlier session until the confirmation. */
+bool ledger_original_may_run(const struct ledger *l, const struct txid *id);
 /* Returns whether a restore from a backup may have lost decisions of this session. */
 bool ledger_session_lost(const struct ledger *l, uint64_t session);
 

@@ -89,16 +89,7 @@ static uint64_t first_after_restore(uint64_t next, uint64_t at_ms)
     return at_ms < RESTORE_LIMIT >> RESTORE_PER_MS_BITS && by_time > after_gap ? by_time : after_gap;
 }
 
-/* Derives the time of the restore from its first session number. That fails, and returns false, if only the gap
- * has counted. */
-bool ledger_was_ended_by_restore(const struct ledger *l, uint64_t session)
-{
-    const struct session *s = ledger_session(l, session);
-
-    return s != NULL && s->state == SESSION_EXPIRED &&
-           s->ended_ms << RESTORE_PER_MS_BITS == ledger_generation(l) + 1;
-}
-
+/* Derives the time of the restore from its first session number. */
 uint64_t ledger_restored_ms(const struct ledger *l)
 {
     return (ledger_generation(l) + 1) >> RESTORE_PER_MS_BITS;

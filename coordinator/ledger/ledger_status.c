@@ -117,6 +117,16 @@ bool ledger_awaits_confirmation(const struct ledger *l)
     return ledger_was_restored(l) && !l->is_confirmed;
 }
 
+bool ledger_original_may_run(const struct ledger *l, const struct txid *id)
+{
+    const struct decision *d;
+
+    if (!ledger_awaits_confirmation(l) || id->session > ledger_generation(l) || id->sequence == TXID_TRIAL)
+        return false;
+    d = ledger_decision(l, id->session, id->sequence);
+    return d == NULL || d->verdict == VERDICT_STAGED;
+}
+
 bool ledger_is_old_image(const struct ledger *l)
 {
     return l->is_old_image;

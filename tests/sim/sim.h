@@ -119,9 +119,7 @@ enum {
     X(HOLD_UNFINISHED, "a snapshot does not wait for decided branches", 60)                              \
     X(HOLD_UNCONFIRMED, "a snapshot counts although its hold was not confirmed", 500)                    \
     X(LATE_BACKUP, "a restore point copies the ledger after the marks", 200)                             \
-    X(REHEARSAL_ABORTS, "a restored group presumes aborts while the original runs", 200)                 \
-    X(REHEARSAL_HASTY, "a restored group presumes aborts right after its first scan", 60)                \
-    X(TIMELINE_IGNORED, "a restored group presumes aborts on servers that have not gone back", 100)      \
+    X(REHEARSAL_ABORTS, "a restored group presumes aborts before its confirmation", 200)                 \
     X(UNCONFIRMED_ABORTS, "a restored group aborts new transactions before the original is gone", 100)   \
     X(COUNT_UNREAD, "the leader does not compare the databases' counts", 40)                             \
     X(COUNT_UNAWAITED, "a new leader presumes an abort before it has the counts", 60)                    \
@@ -275,7 +273,6 @@ enum sabotage {
     X(spared)                \
     X(restore_point)         \
     X(rehearsed_restore)     \
-    X(rehearsed_rollback)    \
     X(snapshot_read)         \
     X(hold_broken)           \
     X(lock_granted)          \

@@ -9,7 +9,6 @@
 #include <string.h>
 
 #include "coordinator/leader/leader.h"
-#include "coordinator/leader/recovery/original.h"
 #include "coordinator/leader/recovery/restore_xid.h"
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/json.h"
@@ -19,7 +18,7 @@
 enum {
     TURN_US = 50000,
     TURNS = 30,
-    WATCH_MS = 400, /* the leader's agent_timeout_ms */
+    AGENT_TIMEOUT_MS = 400,
     SCAN_MOST = 64,
     ENTRIES_MOST = 16,
 };
@@ -27,11 +26,7 @@ enum {
 struct rehearsal {
     struct ledger *restored; /* as it was before the leader began */
     struct leader *leader;
-    uint32_t timeline; /* of the PostgreSQL servers. SIM_SERVICE shows none */
     uint64_t turns, index;
-    struct {
-        uint64_t step, us;
-    } first_scans[SIM_SERVERS]; /* when each one was answered; 0: not yet */
     /* The leader's questions and proposals that the next turn handles. */
     struct {
         struct txid id;
@@ -55,47 +50,15 @@ bool sim_rehearsal_is_running(void)
 
 /* The check */
 
-static uint64_t first_prepared_step(unsigned server, const struct wire_task *task)
+static void check_rollback(const struct rehearsal *r, const struct txid *id)
 {
-    uint64_t step = UINT64_MAX;
+    const struct decision *d = ledger_decision(r->restored, id->session, id->sequence);
 
-    for (const struct work_item *w = server_works(server); w != NULL; w = w->next) {
-        if (txid_equal(&w->id, &task->id) && w->number == task->branch && w->reached[WORK_PREPARED] != 0 &&
-            w->reached[WORK_PREPARED] < step)
-            step = w->reached[WORK_PREPARED];
-    }
-    return step;
-}
-
-/* Returns why the leader must leave this branch to the running group, or NULL. */
-static const char *find_objection(const struct rehearsal *r, unsigned server, const struct wire_task *task)
-{
-    const struct txid *id = &task->id;
-
-    if (ledger_decision(r->restored, id->session, id->sequence) != NULL || check_is_meddled(id))
-        return NULL;
-    if (ledger_branch_status(r->restored, id) != STATUS_ABORT)
-        return "the backup may lack its decision";
-    if (r->first_scans[server].us == 0 || sim_now_us - r->first_scans[server].us < WATCH_MS * 1000ULL)
-        return "the running group has had no time to finish it";
-    if (first_prepared_step(server, task) > r->first_scans[server].step)
-        return "it was prepared after the first scan";
-    if (r->timeline == 1 && ledger_was_ended_by_restore(r->restored, id->session) &&
-        !ledger_session_lost(r->restored, id->session))
-        return "the servers have not gone back to the point";
-    return NULL;
-}
-
-static void check_rollback(const struct rehearsal *r, unsigned server, const struct wire_task *task)
-{
-    const char *objection = find_objection(r, server, task);
-
-    sim_count(FAULT_rehearsed_rollback);
-    if (objection == NULL)
+    if ((d != NULL && d->verdict != VERDICT_STAGED) || check_is_meddled(id))
         return;
-    sim_about(task->id.session, task->id.sequence);
-    sim_fail("rehearsal: a restored group rolls back %" PRIu64 "/%" PRIu64 ", although %s", task->id.session,
-             task->id.sequence, objection);
+    sim_about(id->session, id->sequence);
+    sim_fail("rehearsal: a restored group rolls back %" PRIu64 "/%" PRIu64 " without a confirmation",
+             id->session, id->sequence);
 }
 
 /* The agent */
@@ -111,8 +74,9 @@ static void take_work(void *ctx, const struct reply_to *to, const struct wire_me
 
         while (strcmp(server_name(server), task->resource) != 0)
             server++;
-        if (task->kind == TASK_ROLLBACK && task->id.sequence != TXID_TRIAL)
-            check_rollback(r, server, task);
+        if ((task->kind == TASK_ROLLBACK || task->kind == TASK_RESOLVE_STAGED) &&
+            task->id.sequence != TXID_TRIAL)
+            check_rollback(r, &task->id);
         if (task->kind != TASK_INSPECT || r->n_questions == SCAN_MOST)
             continue;
         r->questions[r->n_questions].id = task->id;
@@ -121,9 +85,9 @@ static void take_work(void *ctx, const struct reply_to *to, const struct wire_me
     }
 }
 
-static void format_evidence(const struct rehearsal *r, const struct work_item *w, char out[EVIDENCE_LIMIT + 1])
+static void format_evidence(const struct work_item *w, char out[EVIDENCE_LIMIT + 1])
 {
-    struct pg_xid_info info = {.system = "1", .timeline = r->timeline};
+    struct pg_xid_info info = {.system = "1", .timeline = 1};
 
     if (w != NULL && w->server != SIM_SERVICE)
         snprintf(info.xid, sizeof info.xid, "%" PRIu64, w->xid);
@@ -131,7 +95,7 @@ static void format_evidence(const struct rehearsal *r, const struct work_item *w
 }
 
 /* The servers are ahead of the backup, so they pass every check. */
-static cJSON *make_answer(struct rehearsal *r, unsigned server, const struct agent_question *q)
+static cJSON *make_answer(unsigned server, const struct agent_question *q)
 {
     char moment[EVIDENCE_LIMIT + 1];
     cJSON *answer;
@@ -139,12 +103,8 @@ static cJSON *make_answer(struct rehearsal *r, unsigned server, const struct age
     if (q->kind == QUESTION_LINEAGE)
         return lineage_answer_write(&(struct lineage_answer){.position = "ahead", .lacks = ""});
     answer = cJSON_CreateObject();
-    if (q->kind == QUESTION_SCAN && r->first_scans[server].us == 0) {
-        r->first_scans[server].step = sim_tally->steps;
-        r->first_scans[server].us = sim_now_us;
-    }
     if (q->kind == QUESTION_MOMENT && server != SIM_SERVICE) {
-        format_evidence(r, server_works(server), moment);
+        format_evidence(server_works(server), moment);
         cJSON_AddStringToObject(answer, ANSWER_MOMENT, moment);
     }
     return answer;
@@ -186,7 +146,7 @@ static void scan_and_answer(struct rehearsal *r)
         for (const struct work_item *w = server_works(s); w != NULL && n < SCAN_MOST; w = w->next) {
             if (w->state != WORK_PREPARED)
                 continue;
-            format_evidence(r, w, evidence[n]);
+            format_evidence(w, evidence[n]);
             reports[n] = (struct wire_report){.kind = REPORT_FOUND,
                                               .id = w->id,
                                               .branch = (uint16_t)w->number,
@@ -202,7 +162,7 @@ static void scan_and_answer(struct rehearsal *r)
 
         if (question_read(r->questions[i].json, &q) != NULL)
             sim_fail("rehearsal: the leader's question cannot be read");
-        answer = make_answer(r, r->questions[i].server, &q);
+        answer = make_answer(r->questions[i].server, &q);
         answers[i] = cJSON_PrintUnformatted(answer);
         reports[n++] = (struct wire_report){.kind = REPORT_ANSWER,
                                             .id = r->questions[i].id,
@@ -269,14 +229,14 @@ void sim_rehearsal_begin(struct ledger *restored)
 {
     struct rehearsal *r = calloc(1, sizeof *r);
     const struct leader_options options = {
-        .agent_timeout_ms = WATCH_MS, .node_id = 1, .address = "tcp://127.0.0.9:7401"};
+        .agent_timeout_ms = AGENT_TIMEOUT_MS, .node_id = 1, .address = "tcp://127.0.0.9:7401"};
     const struct leader_ops ops = {.ctx = r, .reply = take_work, .propose = take_proposal};
     struct buf snapshot;
     struct tx_error e;
 
     assert(r != NULL);
     sim_count(FAULT_rehearsed_restore);
-    *r = (struct rehearsal){.restored = restored, .timeline = sim_chance(5000) ? 1 : 2, .index = 1};
+    *r = (struct rehearsal){.restored = restored, .index = 1};
     buf_init(&snapshot);
     ledger_snapshot(restored, &snapshot);
     if (leader_new(&r->leader, ledger_group(restored), &options, &ops, &e) != TX_OK ||
@@ -288,29 +248,12 @@ void sim_rehearsal_begin(struct ledger *restored)
 
 /* Sabotage */
 
-__typeof__(original_note_branch) __real_original_note_branch, __wrap_original_note_branch;
-__typeof__(original_judge) __real_original_judge, __wrap_original_judge;
+__typeof__(ledger_original_may_run) __real_ledger_original_may_run, __wrap_ledger_original_may_run;
 __typeof__(ledger_awaits_confirmation) __real_ledger_awaits_confirmation, __wrap_ledger_awaits_confirmation;
 
-void __wrap_original_note_branch(struct original_watch *w, const struct ledger *l, const struct txid *id)
+bool __wrap_ledger_original_may_run(const struct ledger *l, const struct txid *id)
 {
-    __real_original_note_branch(w, l, id);
-    if (sim_options.sabotage == SABOTAGE_REHEARSAL_ABORTS)
-        w->is_at_work = false;
-}
-
-enum original_verdict __wrap_original_judge(const struct original_watch *w, const struct ledger *l,
-                                            const struct wire_report *r, uint64_t now, uint64_t wait_ms)
-{
-    struct original_watch watch = *w;
-    struct wire_report report = *r;
-
-    if (sim_options.sabotage == SABOTAGE_TIMELINE_IGNORED) {
-        watch.is_rehearsed = false;
-        report.evidence = NULL;
-    }
-    return __real_original_judge(&watch, l, &report, now,
-                                 sim_options.sabotage == SABOTAGE_REHEARSAL_HASTY ? 0 : wait_ms);
+    return __real_ledger_original_may_run(l, id) && sim_options.sabotage != SABOTAGE_REHEARSAL_ABORTS;
 }
 
 /* Lets the leader note the databases' xids without the operator's confirmation. */

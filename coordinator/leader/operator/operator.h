@@ -42,7 +42,7 @@ int leader_alter_resource(struct leader *ld, uint64_t now, uint64_t wall,
 int leader_remove_resource(struct leader *ld, uint64_t now, uint64_t wall, const char *name,
                            leader_done_cb done, void *arg, struct tx_error *e);
 
-/* Records that the group from before the restore is gone (original.h). TX_EREFUSED: this group was never
+/* Records that the group from before the restore is gone. TX_EREFUSED: this group was never
  * restored. */
 int leader_confirm_restore(struct leader *ld, uint64_t now, uint64_t wall, leader_done_cb done, void *arg,
                            struct tx_error *e);

@@ -6,7 +6,6 @@
 
 #include "coordinator/leader/core/resources.h"
 #include "coordinator/leader/recovery/lineage.h"
-#include "coordinator/leader/recovery/original.h"
 #include "coordinator/leader/recovery/stale_reports.h"
 #include "coordinator/leader/txn/decisions.h"
 #include "coordinator/leader/txn/transactions.h"
@@ -101,7 +100,6 @@ struct discovered_branch *discovered_note(struct leader *ld, const struct wire_r
         discovered->key = key_of(&r->id, r->branch, r->resource);
         HASH_ADD(hh, ld->recovery->branches, key, sizeof discovered->key, discovered);
         discovered_txn_join(ld, discovered);
-        original_note_branch(original_get_watch(ld, r->resource), ld->ledger, &r->id);
     } else {
         DL_DELETE2(ld->recovery->by_age, discovered, heard_prev, heard_next);
     }
@@ -110,8 +108,6 @@ struct discovered_branch *discovered_note(struct leader *ld, const struct wire_r
                            ledger_branch_status(ld->ledger, &r->id) == STATUS_FOREIGN);
     if (!discovered->is_foreign)
         txn_name_keep(ld, &r->id, &discovered->parent->label);
-    discovered->original = (uint8_t)original_judge(original_get_watch(ld, r->resource), ld->ledger, r, ld->now,
-                                                   ld->options.agent_timeout_ms);
     discovered->age_ms = r->age_ms;
     discovered->heard_ms = ld->now;
     return discovered;

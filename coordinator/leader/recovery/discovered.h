@@ -32,7 +32,6 @@ struct discovered_branch {
     char *problem;
     uint8_t began;         /* enum began; only for a session from before a restore */
     uint8_t kind;          /* enum task_kind */
-    uint8_t original;      /* enum original_verdict, at its latest report */
     uint8_t left;          /* enum left_reason */
     bool is_foreign;       /* its status was STATUS_FOREIGN at its latest report; only `choice` finishes it */
     bool is_in_broker;     /* an instance has reported it */

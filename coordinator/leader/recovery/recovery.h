@@ -25,8 +25,7 @@ struct discovered_view {
     bool awaits_check;         /* it is rolled back only after a check of its server (lineage.h) */
     bool awaits_witnesses;     /* see witness_is_awaited() */
     bool needs_choice;         /* it waits for an operator, because its server lacks commits */
-    bool is_watched, awaits_confirmation; /* see enum original_verdict */
-    enum verdict choice;                  /* what the operator has chosen; VERDICT_NONE: nothing */
+    enum verdict choice;       /* what the operator has chosen; VERDICT_NONE: nothing */
 };
 
 extern const struct leader_part recovery_part;

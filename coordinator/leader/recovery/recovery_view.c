@@ -3,7 +3,6 @@
 
 #include "coordinator/leader/core/resources.h"
 #include "coordinator/leader/recovery/discovered.h"
-#include "coordinator/leader/recovery/original.h"
 #include "coordinator/leader/txn/branch_tasks.h"
 #include "coordinator/leader/txn/transactions.h"
 
@@ -29,9 +28,6 @@ struct discovered_view recovery_view_branch(const struct leader *ld, const struc
                                     .awaits_check = b->check != 0,
                                     .awaits_witnesses = b->awaits_witnesses,
                                     .needs_choice = discovered_needs_choice(ld, b),
-                                    .is_watched = b->original == ORIGINAL_WATCHING,
-                                    .awaits_confirmation = b->original == ORIGINAL_PRESENT &&
-                                                           ledger_awaits_confirmation(ld->ledger),
                                     .choice = b->choice};
 }
 

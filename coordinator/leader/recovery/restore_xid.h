@@ -8,7 +8,7 @@
  * the agent of each resource for the current xid, its restore xid, and compares it with the branches that scans
  * discover later.
  *
- * Only the leader of a restored group does this, once an operator has confirmed the restore (original.h).
+ * Only the leader of a restored group does this, once an operator has confirmed the restore.
  */
 #ifndef ASSENT_LEADER_RECOVERY_RESTORE_XID_H
 #define ASSENT_LEADER_RECOVERY_RESTORE_XID_H

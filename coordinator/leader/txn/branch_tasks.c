@@ -95,8 +95,12 @@ void branch_tasks_ask_votes(struct leader *ld, struct leader_txn *t)
 }
 
 /* The caller repeats this until each branch has a vote, because an agent's silence does not count as one. */
+/* ◆ Waits for the confirmation of a restore, because a branch may be missing only since the original group has
+ * committed it. */
 void branch_tasks_inspect(struct leader *ld, struct leader_txn *t)
 {
+    if (ledger_original_may_run(ld->ledger, &t->id))
+        return;
     for (size_t i = 0; i < t->commit.n; i++) {
         struct commit_branch *b = &t->commit.branches[i];
 

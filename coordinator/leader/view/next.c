@@ -218,12 +218,7 @@ static void next_in_branch(struct view *v, const struct leader_branch *b)
         return;
     }
     agent = agent_of(v, b)->agent->name;
-    if (find_discovered(v, b).is_watched)
-        say(v,
-            "%s rolls back %s's branch in some seconds, unless the group from before the restore shows up "
-            "there",
-            agent, b->resource);
-    else if (find_discovered(v, b).awaits_witnesses)
+    if (find_discovered(v, b).awaits_witnesses)
         say(v, "%s rolls back %s's branch once the databases have shown that the log is no old copy", agent,
             b->resource);
     else if (find_discovered(v, b).awaits_check)
@@ -457,7 +452,7 @@ void view_next(struct view *v)
     else if (v->t.awaits_confirmation)
         say(v,
             "waits for an operator: the group from before the restore may still be at work in its database. If "
-            "that group is gone, run txadmin confirm-restore; then it is rolled back");
+            "that group is gone, run txadmin confirm-restore; then agents finish it");
     else if (state == COMMIT_PREPARING)
         next_vote(v);
     else if (v->txn != NULL && v->txn->delayed != NULL)

@@ -320,6 +320,8 @@ static void set_forgotten(struct view *v)
 {
     bool is_waiting = false;
 
+    v->t.awaits_confirmation = v->txn != NULL && v->txn->commit.state == COMMIT_INSPECTING &&
+                               ledger_original_may_run(v->ld->ledger, &v->t.id);
     for (const struct discovered_branch *d = recovery_branches_of(v->ld, &v->t.id); d != NULL;
          d = recovery_next_branch(d)) {
         const struct discovered_view f = recovery_view_branch(v->ld, d);
@@ -336,7 +338,7 @@ static void set_forgotten(struct view *v)
             is_waiting = true;
             if (f.needs_choice)
                 v->t.lacking_resource = f.resource;
-        } else if (b != NULL && f.awaits_confirmation && v->status == STATUS_ABORT &&
+        } else if (b != NULL && ledger_original_may_run(v->ld->ledger, &v->t.id) && v->status == STATUS_ABORT &&
                    f.choice == VERDICT_NONE) {
             b->state = VIEW_BRANCH_PREPARED;
             v->t.state = VIEW_TXN_IN_DOUBT;

@@ -321,7 +321,7 @@ static enum exit_status point_print(const struct arguments *a, cJSON *point)
         printf("\n%s: left out. %s\n", json_text(r, "resource"), json_text(r, "reason"));
     }
     printf("\nIn a rehearsal, let no agent reach production's databases, whose addresses are in this ledger.\n"
-           "It could roll back their prepared branches, even before txadmin confirm-restore.\n");
+           "After txadmin confirm-restore, it would roll back their prepared branches.\n");
     cJSON_Delete(point);
     return EXIT_DONE;
 }

@@ -199,6 +199,7 @@ static void restore_fleet(const cJSON *point)
     node = world_process_make(kit.world, "restored", (const char *const *)node->argv,
                               WORLD_ARGS("--restore", json_text(point, "ledger"), "--restore_point", target));
     world_process_start_ready(node, NULL);
+    kit_assert_admin(&kit, WORLD_ARGS("confirm-restore", "--yes"), 0, "the original group is gone");
     start_agents();
     assert_true(world_wait_nothing_prepared(kit.world, PATIENCE_MS));
     kit_await_admin(&kit, WORLD_ARGS("transactions", "--json"), 0, "\"transactions\":\t[]");

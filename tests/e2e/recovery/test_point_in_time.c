@@ -306,6 +306,7 @@ static struct books restore_all(const cJSON *point, bool is_held)
     }
     node = restore_ledger(point, json_text(point, "target"), NULL);
     world_process_await(node, "event=ready", KIT_SETTLE_MS);
+    kit_assert_admin(&kit, WORLD_ARGS("confirm-restore", "--yes"), 0, "the original group is gone");
     agent =
         world_agent_new(kit.world, "restored_agent", restored.bank, 2, WORLD_ARGS("--scan_interval", "200ms"));
     world_process_start_ready(agent, NULL);

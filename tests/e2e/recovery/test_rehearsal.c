@@ -121,24 +121,11 @@ TEST(a_restored_backup_leaves_new_branches_alone)
     kit_assert_admin(&kit, WORLD_ARGS("confirm-restore", "--yes"), 1, "was not restored");
 }
 
-TEST(a_restored_point_leaves_new_branches_alone)
-{
-    txn *t;
-
-    rehearse(true);
-    kit_assert_admin(&kit, WORLD_ARGS(address, "resolve", "--all", "--yes"), 0, "Nothing is left"); /* scans */
-    world_sleep_ms(1000);
-    t = leave_prepared();
-    assert_untouched(t, "may still be at work");
-    assert_original_commits(t);
-}
-
-TEST(a_server_that_has_not_gone_back_waits_for_the_confirmation)
+TEST(a_restored_point_waits_for_the_confirmation)
 {
     txn *t = leave_prepared();
 
     rehearse(true);
-    world_sleep_ms(DOUBT_MS); /* outlasts the watch for the original */
     assert_untouched(t, "may still be at work");
     kit_assert_admin(&kit, WORLD_ARGS(address, "confirm-restore", "--yes"), 0, "the original group is gone");
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
@@ -146,14 +133,14 @@ TEST(a_server_that_has_not_gone_back_waits_for_the_confirmation)
     txn_free(t);
 }
 
-TEST(postgresql_speaks_for_a_branch_that_is_left_only_in_mariadb)
+TEST(a_restored_point_leaves_the_rest_of_a_commit_in_mariadb_alone)
 {
     txn *t = leave_prepared();
 
     world_sql(kit.bank[0], "COMMIT PREPARED 'assent-%s-1'", txn_id(t));
     rehearse(true);
     kit_await_admin(&kit, WORLD_ARGS(address, "show", txn_id(t)), 0, "may still be at work");
-    world_sleep_ms(DOUBT_MS);
+    world_sleep_ms(WATCH_MS);
     assert_int_equal(world_prepared_count(kit.bank[1]), 1);
     kit_await_admin(&kit, WORLD_ARGS("resolve", txn_id(t), "commit", "--yes"), 0, "commit");
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));

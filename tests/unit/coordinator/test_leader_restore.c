@@ -1,13 +1,12 @@
 /* test_leader_restore: the leader of a group that was restored from a backup, and the decisions that it leaves
  * to an operator. */
-#include "coordinator/leader/recovery/original.h"
 #include "coordinator/leader/recovery/recovery.h"
 #include "coordinator/ledger/record.h"
 #include "tests/lib/test.h"
 #include "tests/unit/coordinator/staged_kit.h"
 
-/* Restores the ledger from a backup of itself, so the client's session predates the restore. */
-static void restore(struct leader_kit *k)
+/* Restores the ledger from a copy of itself, so the client's session predates the restore. */
+static void restore_as(struct leader_kit *k, bool is_point)
 {
     struct record r = {.type = RECORD_RESTORE};
     struct buf snapshot, entry;
@@ -15,6 +14,8 @@ static void restore(struct leader_kit *k)
     buf_init(&snapshot);
     buf_init(&entry);
     leader_snapshot(k->d, &snapshot);
+    if (is_point)
+        ledger_snapshot_rewind(snapshot.data, k->session + 1);
     r.restore.total = r.restore.len = (uint32_t)snapshot.len;
     r.restore.data = snapshot.data;
     record_begin(&entry);
@@ -25,6 +26,11 @@ static void restore(struct leader_kit *k)
     buf_release(&entry);
     kit_fail_over(k);
     kit_agent(k);
+}
+
+static void restore(struct leader_kit *k)
+{
+    restore_as(k, false);
 }
 
 static void on_done(void *arg, int rc, enum verdict stands)
@@ -230,7 +236,7 @@ TEST(test_so_does_that_of_a_hazard_whose_session_is_gone)
 
 /* The original group, which may still run if the restore is a rehearsal */
 
-enum { WATCH_MS = 10000 }; /* the default of agent_timeout_ms */
+enum { LONG_MS = 30000 };
 
 /* Restores a backup in which the session is closed, so that its branches count as aborted. */
 static struct leader_kit *restore_closed_session(void)
@@ -241,27 +247,6 @@ static struct leader_kit *restore_closed_session(void)
     kit_turn(k);
     restore(k);
     return k;
-}
-
-/* Answers the leader's requests for a scan. It must ask once for each resource. */
-static void answer_scans(struct leader_kit *k)
-{
-    struct wire_report reports[2];
-    struct wire_message m;
-    uint32_t pull;
-
-    kit_pass(k, 1200);
-    pull = kit_pull(k, NULL, 0);
-    kit_pass(k, 1200);
-    assert_true(kit_answer(k, pull, &m));
-    assert_int_equal(m.work.n_items, 2);
-    for (size_t i = 0; i < 2; i++) {
-        assert_int_equal(m.work.items[i].kind, TASK_INSPECT);
-        reports[i] = (struct wire_report){
-            .kind = REPORT_ANSWER, .id = m.work.items[i].id, .resource = kit_resources[i].name, .text = "{}"};
-    }
-    (void)kit_pull(k, reports, 2);
-    kit_turn(k);
 }
 
 /* Reports a branch every second. Returns whether the leader orders its rollback within `ms`. */
@@ -277,23 +262,31 @@ static bool is_rolled_back(struct leader_kit *k, uint64_t sequence, uint64_t ms)
     return false;
 }
 
-TEST(test_a_presumed_abort_waits_for_signs_of_the_original_group)
+TEST(test_a_presumed_abort_waits_for_the_confirmation)
 {
     struct leader_kit *k = restore_closed_session();
 
-    (void)kit_found(k, 1, 1, 20000);
-    answer_scans(k);
-    assert_false(is_rolled_back(k, 1, WATCH_MS - 1000));
-    assert_true(is_rolled_back(k, 1, 4000));
+    assert_false(is_rolled_back(k, 1, LONG_MS));
+    assert_int_equal(leader_confirm_restore(k->d, k->now, KIT_WALL + k->now, kit_on_done, k, NULL), TX_OK);
+    kit_turn(k);
+    assert_true(is_rolled_back(k, 1, 2000));
     kit_free(k);
 }
 
-TEST(test_a_branch_after_the_first_scan_is_left_to_the_original_group)
+/* The inspection would end the original's database sessions, and take its commit for a missing branch. */
+TEST(test_a_staged_transaction_of_a_point_is_inspected_only_after_the_confirmation)
 {
-    struct leader_kit *k = restore_closed_session();
+    struct leader_kit *k = staged();
+    uint32_t pull;
 
-    answer_scans(k);
-    assert_false(is_rolled_back(k, 1, 3 * WATCH_MS));
+    restore_as(k, true);
+    pull = kit_pull(k, NULL, 0);
+    kit_pass(k, 1500);
+    assert_null(kit_work(k, pull, TASK_RESOLVE_STAGED, 1));
+    assert_int_equal(leader_confirm_restore(k->d, k->now, KIT_WALL + k->now, kit_on_done, k, NULL), TX_OK);
+    pull = kit_pull(k, NULL, 0);
+    kit_pass(k, 1500);
+    assert_non_null(kit_work(k, pull, TASK_RESOLVE_STAGED, 1));
     kit_free(k);
 }
 
@@ -316,40 +309,7 @@ TEST(test_a_commit_in_a_rehearsal_does_not_confirm_the_restore)
 {
     struct leader_kit *k = restore_closed_session();
 
-    answer_scans(k);
     commit_own_work(k);
-    assert_false(is_rolled_back(k, 1, 2 * WATCH_MS));
-    kit_free(k);
-}
-
-TEST(test_its_own_commit_is_no_sign_of_the_original_group)
-{
-    struct leader_kit *k = restore_closed_session();
-
-    (void)kit_found(k, 1, 1, 20000);
-    answer_scans(k);
-    commit_own_work(k);
-    assert_true(is_rolled_back(k, 1, 2 * WATCH_MS));
-    kit_free(k);
-}
-
-TEST(test_a_commit_in_the_backup_is_no_sign_of_the_original_group)
-{
-    struct leader_kit *k = kit_new(NULL);
-    const struct txid committed = kit_id(k, 1), unknown = kit_id(k, 2);
-    struct original_watch w = {.scanned_ms = 1};
-    const struct ledger *l;
-
-    (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
-    kit_turn(k);
-    restore(k);
-    l = leader_ledger(k->d);
-    original_note_branch(&w, l, &committed);
-    assert_false(w.is_at_work);
-    original_note_branch(&w, l, &unknown);
-    assert_int_equal(original_judge(&w, l, &(struct wire_report){.id = unknown}, k->now, WATCH_MS),
-                     ORIGINAL_PRESENT);
-    assert_int_equal(original_judge(&w, l, &(struct wire_report){.id = committed}, k->now, WATCH_MS),
-                     ORIGINAL_ABSENT);
+    assert_false(is_rolled_back(k, 1, LONG_MS));
     kit_free(k);
 }
