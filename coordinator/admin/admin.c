@@ -44,6 +44,7 @@ const struct admin_command admin_commands[] = {
     {"backup", admin_backup, true, ACTING, "make a backup", NULL, 0},
     {"salvage", admin_salvage, false, ACTING, "salvage a node's log", NULL, 0},
     {"confirm_restore", admin_confirm_restore, true, ACTING, "confirm a restore", NULL, WAIT_LOG | WAIT_NODES},
+    {"confirm_restart", admin_confirm_restart, true, ACTING, "confirm a restart", NULL, 0},
     {"point_create", admin_point_create, true, ACTING, "create a restore point", "name", WAIT_LOG},
     {"point_ledger", admin_point_ledger, true, ACTING, "fetch a restore point's ledger", NULL, 0},
     {"snapshot_open", admin_snapshot_open, true, ACTING, "take a snapshot", NULL, WAIT_LOG},

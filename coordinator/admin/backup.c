@@ -294,3 +294,11 @@ int admin_confirm_restore(struct admin_request *rq, struct tx_error *e)
     return admin_act_begin(rq,
                            leader_confirm_restore(rq->with->leader, rq->now, rq->wall, admin_act_done, rq, e));
 }
+
+/* confirm_restart: {} -> {} */
+int admin_confirm_restart(struct admin_request *rq, struct tx_error *e)
+{
+    (void)e;
+    leader_trust_log(rq->with->leader);
+    return TX_OK;
+}

@@ -97,6 +97,7 @@ int admin_doctor_page(struct admin_request *rq, struct tx_error *e);
 int admin_backup(struct admin_request *rq, struct tx_error *e);
 int admin_salvage(struct admin_request *rq, struct tx_error *e);
 int admin_confirm_restore(struct admin_request *rq, struct tx_error *e);
+int admin_confirm_restart(struct admin_request *rq, struct tx_error *e);
 int admin_point_create(struct admin_request *rq, struct tx_error *e);
 int admin_point_ledger(struct admin_request *rq, struct tx_error *e);
 int admin_snapshot_open(struct admin_request *rq, struct tx_error *e);

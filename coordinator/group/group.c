@@ -246,7 +246,7 @@ static void group_on_timer(uv_timer_t *timer)
     }
     count_stalled_rounds(g, &status);
     forget_old_copies(g);
-    notes_send_pending_restore(g);
+    notes_send_log_state(g);
     notes_send_bid(g, &status);
     notes_send_keys(g);
     warnings_log(g);

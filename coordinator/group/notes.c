@@ -26,6 +26,7 @@ enum group_note {
         6, /* the sender's struct group_tls (u8, u64, 2 strings); precedes its greetings, if it has a key */
     NOTE_BACKUP = 7,  /* the sender's struct group_backup (u64, string); precedes each greeting, if it is on */
     NOTE_HISTORY = 8, /* a message of history/copy.c */
+    NOTE_CURRENT = 9, /* the sender knows that its log is no old image; follows each greeting */
 };
 
 /* Receiving */
@@ -146,6 +147,8 @@ bool notes_take(void *ctx, uint64_t from, const uint8_t *key, const void *data, 
         take_bid(g, n, &c);
     if (note == NOTE_HISTORY && g->options.take_history != NULL)
         g->options.take_history(from, c.p, (size_t)(c.end - c.p));
+    if (note == NOTE_CURRENT)
+        leader_trust_log(g->leader);
     g->is_restore_pending = g->is_restore_pending || note == NOTE_PENDING_RESTORE;
     /* Do not count a copy as heard, or the messages for its original would go to the copy's address. */
     if (note == NOTE_COPY || key == NULL)
@@ -235,13 +238,14 @@ void notes_send_copy(struct group *g)
     note_end(g, &out);
 }
 
-void notes_send_pending_restore(struct group *g)
+void notes_send_log_state(struct group *g)
 {
+    bool is_old = leader_check_old_image(g->leader, NULL) != TX_OK;
     struct buf out;
 
-    if (leader_check_old_image(g->leader, NULL) == TX_OK)
+    if (!is_old && !leader_is_log_current(g->leader))
         return;
-    note_begin(g, &out, NOTE_PENDING_RESTORE);
+    note_begin(g, &out, is_old ? NOTE_PENDING_RESTORE : NOTE_CURRENT);
     note_end(g, &out);
 }
 

@@ -38,6 +38,7 @@
 #include "coordinator/leader/core/nodes.h"
 #include "coordinator/leader/core/trust.h"
 #include "coordinator/leader/operator/operator.h"
+#include "coordinator/leader/recovery/restart.h"
 #include "coordinator/leader/recovery/witness.h"
 #include "coordinator/leader/view/resources.h"
 #include "coordinator/leader/view/transactions.h"

@@ -25,6 +25,7 @@
 #include "coordinator/leader/recovery/lineage.h"
 #include "coordinator/leader/recovery/primary.h"
 #include "coordinator/leader/recovery/recovery.h"
+#include "coordinator/leader/recovery/restart.h"
 #include "coordinator/leader/recovery/restore_xid.h"
 #include "coordinator/leader/recovery/stale_reports.h"
 #include "coordinator/leader/recovery/witness.h"
@@ -42,6 +43,7 @@ const struct leader_part *const leader_parts[] = {
     &locks_part,
     &joins_part,
     &witness_part,
+    &restart_part,
     &recovery_part,
     &stale_reports_part,
     &restore_xid_part,
@@ -62,8 +64,13 @@ const struct leader_part *const leader_parts[] = {
     NULL,
 };
 
+static bool delay_verdict(struct leader *ld, struct leader_txn *t)
+{
+    return commit_pause_delay(ld, t) || recovery_delay_abort(ld, t);
+}
+
 static const struct leader_hooks hooks = {
-    .delay_verdict = commit_pause_delay,
+    .delay_verdict = delay_verdict,
     .forget_verdict = commit_pause_forget,
     .hurries_clients = commit_pause_hurries,
     .hand_out_kept = joins_hand_out,

@@ -124,6 +124,7 @@ enum {
     X(COUNT_UNREAD, "the leader does not compare the databases' counts", 40)                             \
     X(COUNT_UNAWAITED, "a new leader presumes an abort before it has the counts", 60)                    \
     X(VOTE_BEFORE_COUNT, "a new leader takes a vote of no before it has the counts", 100)                \
+    X(RESTART_TRUSTED, "a restarted group presumes an abort while a count is unreadable", 100)           \
     X(COUNT_OVERTAKEN, "a count rises although the database's was not compared", 60)                     \
     X(COUNT_UNLOGGED, "a database gets a count that the log does not have", 20)                          \
     X(COUNT_FALLS, "a count starts low again when a server is accepted", 100)                            \

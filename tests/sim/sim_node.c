@@ -75,6 +75,7 @@ static int on_apply(void *ctx, uint64_t index, const void *data, size_t len, str
     if (sim_options.sabotage != SABOTAGE_UNORDERED || n->proc->number != 1 || index % 50 != 49)
         rc = leader_apply(n->leader, uv_now(&n->loop), index, data, len, e);
     n->applied = index;
+    sim_old_image_hear_leader(n->leader);
     if (index % 4 == 0)
         check_state(n);
     check_bounds(leader_ledger(n->leader));

@@ -37,6 +37,7 @@ enum story {
     LATE_AGENTS, /* the program's session has expired when the agents start */
     LIVE_CLIENT, /* the program repeats its request */
     UNREADABLE,  /* the counts are unreadable for a while, and the log issues the session's number again */
+    LATE_COUNTS, /* the counts are unreadable for a while, and the program may have died */
     DECLARED,    /* the counts stay unreadable, but the operator knows */
     STORIES
 };
@@ -71,6 +72,14 @@ void sim_old_image_note_role(struct leader *ld, const struct replog *log, bool i
         leader_set_log(ld, replog_log_id(log), status.applied_index);
     if (is_leading && play.is_declared && !play.has_alarm && !is_sabotaged(SABOTAGE_DECLARATION_IGNORED))
         leader_declare_old_image(ld);
+}
+
+void sim_old_image_hear_leader(struct leader *ld)
+{
+    struct proc *leader = world_leader();
+
+    if (leader != NULL && leader_is_log_current(node_leader(leader)))
+        leader_trust_log(ld);
 }
 
 void sim_old_image_check_alarm(void *ctx, const char *resource)
@@ -139,6 +148,7 @@ void sim_old_image_witness(struct rm *rm, const struct witness_count *given, rm_
 
 __typeof__(witness_answer_read) __real_witness_answer_read, __wrap_witness_answer_read;
 __typeof__(witness_is_awaited) __real_witness_is_awaited, __wrap_witness_is_awaited;
+__typeof__(restart_find_awaited) __real_restart_find_awaited, __wrap_restart_find_awaited;
 __typeof__(witness_next_count) __real_witness_next_count, __wrap_witness_next_count;
 __typeof__(witness_get_proof) __real_witness_get_proof, __wrap_witness_get_proof;
 __typeof__(position_get_count) __real_position_get_count, __wrap_position_get_count;
@@ -154,6 +164,15 @@ bool __wrap_witness_is_awaited(const struct leader *ld, const char *resource)
 {
     return !is_sabotaged(resource != NULL ? SABOTAGE_COUNT_UNAWAITED : SABOTAGE_VOTE_BEFORE_COUNT) &&
            __real_witness_is_awaited(ld, resource);
+}
+
+/* The two switches for a new leader's wait must also end this longer one. */
+const char *__wrap_restart_find_awaited(const struct leader *ld, const struct txid *id)
+{
+    return is_sabotaged(SABOTAGE_RESTART_TRUSTED) || is_sabotaged(SABOTAGE_COUNT_UNAWAITED) ||
+                   is_sabotaged(SABOTAGE_VOTE_BEFORE_COUNT)
+               ? NULL
+               : __real_restart_find_awaited(ld, id);
 }
 
 uint64_t __wrap_witness_next_count(const struct leader *ld, const char *resource)
@@ -379,7 +398,7 @@ void sim_old_image_play(struct proc *app)
 
     sim_log("world", "all nodes get their saved directories");
     sim_count(FAULT_group_restored);
-    if (story != LIVE_CLIENT)
+    if (story == LATE_COUNTS ? sim_chance(5000) : story != LIVE_CLIENT)
         proc_kill(app);
     for (unsigned i = 0; i < SIM_NODES; i++) {
         net_forget(&sim_procs[i]);
@@ -387,7 +406,7 @@ void sim_old_image_play(struct proc *app)
     }
     check_forget_log();
     play.is_old = play.should_stop = true;
-    play.is_unreadable = story == UNREADABLE || story == DECLARED;
+    play.is_unreadable = story == UNREADABLE || story == LATE_COUNTS || story == DECLARED;
     play.is_declared = story == DECLARED;
     keep_down(PROC_NODE, false);
     world_run_for(story == LATE_AGENTS ? SETTLE_US : 0);
@@ -399,8 +418,9 @@ void sim_old_image_play(struct proc *app)
         start_program(app, false);
         world_run_for(2 * SETTLE_US);
         stop_program();
-        play.is_unreadable = false;
     }
+    world_run_for(story == LATE_COUNTS ? SETTLE_US : 0);
+    play.is_unreadable = story == DECLARED;
     RUN_UNTIL(play.has_alarm, "nobody notices it");
     world_run_for(SETTLE_US);
 

@@ -7,6 +7,8 @@
 struct leader;
 struct replog;
 
+/* Stands for the leader's note that the log is current. Call it when the node applies an entry. */
+void sim_old_image_hear_leader(struct leader *ld);
 /* Call it where txcoordd calls leader_set_log(). */
 void sim_old_image_note_role(struct leader *ld, const struct replog *log, bool is_leading);
 /* leader_ops.old_image. Fails the run unless the group has started from an image. */

@@ -9,7 +9,6 @@
 #include "coordinator/leader/recovery/lineage.h"
 #include "coordinator/leader/recovery/recovery.h"
 #include "coordinator/leader/recovery/stale_reports.h"
-#include "coordinator/leader/recovery/witness.h"
 #include "coordinator/leader/txn/branch_tasks.h"
 #include "coordinator/leader/txn/parallel_commit.h"
 #include "coordinator/leader/txn/quota.h"
@@ -43,12 +42,6 @@ static void take_vote(struct leader *ld, const struct known_agent *a, const stru
 
     if (b == NULL || !txid_equal(&t->id, &r->id))
         return;
-    /* ◆ Ask again soon, because the branch may be missing only since a lost log has committed it. */
-    if (vote == BRANCH_VOTED_NO && b->state == BRANCH_VOTING && witness_is_awaited(ld, NULL)) {
-        leader_txn_cancel_task(t, b);
-        leader_txn_get_task(t, b)->task.tries = 0;
-        return;
-    }
     if (commit_fsm_staged(&t->commit)) {
         if (vote != BRANCH_VOTED_READ_ONLY)
             parallel_commit_take_vote(ld, t, b, r);

@@ -37,7 +37,7 @@ struct leader_part {
 
 /* What transactions need from the features above them. The named headers have the contracts. */
 struct leader_hooks {
-    /* pause/commit_pause.h */
+    /* pause/commit_pause.h; `delay_verdict` also recovery/recovery.h */
     bool (*delay_verdict)(struct leader *ld, struct leader_txn *t);
     void (*forget_verdict)(struct leader *ld, struct leader_txn *t);
     bool (*hurries_clients)(const struct leader *ld);

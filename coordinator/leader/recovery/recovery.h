@@ -33,6 +33,9 @@ extern const struct leader_part recovery_part;
 /* Handles a report that a branch is prepared. If there is a decision, hands it out. If there is none and the
  * branch is too old, proposes ABORT. If the transaction is staged, the report counts as a vote. */
 void recovery_take_report(struct leader *ld, const struct known_agent *a, const struct wire_report *r);
+/* ◆ Returns whether the leader's own ABORT must wait for the witness counts. A vote may be no, or missing, only
+ * because a lost log has committed the branch. An error from the database proves that it has not. */
+bool recovery_delay_abort(struct leader *ld, struct leader_txn *t);
 /* Returns whether a scan has seen a foreign branch with this session number. The ledger must then keep its own
  * session of that number, whose nonce is all that keeps the branch from a presumed abort. */
 bool recovery_has_foreign(const struct leader *ld, uint64_t session);

@@ -23,7 +23,7 @@ struct recovery_facts {
     bool is_client_silent; /* see silence_judge() */
     /* This group was restored, and the group that it was copied from may own the branch  */
     bool original_may_run;
-    bool log_may_be_old; /* the transaction has no record, and witness_is_awaited() */
+    bool log_may_be_old; /* the transaction has no record, and a witness count is awaited */
 };
 
 enum recovery_action {

@@ -23,6 +23,8 @@ static void check_timers(struct leader *ld, struct leader_txn *t)
         branch_tasks_hand_out(ld, t);
     } else if (commit_fsm_staged(&t->commit)) {
         parallel_commit_check_timers(ld, t);
+    } else if (t->commit.state == COMMIT_DECIDING && t->is_abort_doubted) {
+        transactions_do(ld, t, COMMIT_DO_PROPOSE);
     } else if (t->commit.state == COMMIT_PREPARING) {
         if (ld->now - t->since_ms < ld->options.vote_timeout_ms) {
             branch_tasks_ask_votes(ld, t);

@@ -182,6 +182,11 @@ static const struct command commands[] = {
      cmd_confirm_restore,
      "Until then a restored group rolls back no branch that the original group may have committed.\n"
      "In a rehearsal, run it only if no agent reaches a database of the original. It asks before it acts."},
+    {"confirm-restart", "", 0, 0, "yes ", "say that the group has not restarted from an old image",
+     cmd_confirm_restart,
+     "After a restart of the whole group, undecided transactions from before it are not rolled back\n"
+     "while a database with a witness count cannot be asked. This ends that wait. Run it only if no\n"
+     "coordinator has started from an image or a copy of its data. It asks before it acts."},
     {"restore-point", "NAME|list|show NAME", 1, 2, "dir without max-pause ",
      "mark a moment to which all databases can be restored", cmd_restore_point,
      "restore-point NAME        pause commits briefly, mark every database's log, and save the ledger\n"

@@ -170,3 +170,15 @@ enum exit_status cmd_forget(const struct arguments *a)
     }
     return status == EXIT_DONE ? request_act(a, transaction_question("forget", id), "Forgotten.") : status;
 }
+
+enum exit_status cmd_confirm_restart(const struct arguments *a)
+{
+    enum exit_status status = a->yes ? EXIT_DONE : confirm_possible();
+
+    if (status == EXIT_DONE && !a->yes)
+        status = confirm("The group will roll back undecided transactions from before its restart.\n"
+                         "If its coordinators have started from an old image, that can split them.");
+    if (status != EXIT_DONE)
+        return status;
+    return request_act(a, request_question("confirm_restart"), "Confirmed: the coordinators' data is current.");
+}

@@ -350,6 +350,16 @@ void session_acks_missed(struct app_session *s, const struct session_acks *n)
 
 /* keeping alive */
 
+static uint64_t session_get_next_sequence(struct app_session *s, uint64_t session)
+{
+    uint64_t next;
+
+    pthread_mutex_lock(&s->mutex);
+    next = session == s->id ? s->sequence + 1 : 0;
+    pthread_mutex_unlock(&s->mutex);
+    return next;
+}
+
 /* Sends one heartbeat, or closes the session. The mutex must not be held. */
 static int session_send(struct app_session *s, uint64_t session, uint64_t nonce, enum wire_type type,
                         bool is_keeper, uint64_t deadline_ms)
@@ -374,6 +384,7 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     m.heartbeat.details = open_txns_report_details(&s->open_txns, session, nonce, now, &details);
     m.heartbeat.session = session;
     m.heartbeat.nonce = nonce;
+    m.heartbeat.next_sequence = session_get_next_sequence(s, session);
     m.heartbeat.labels = labels;
     m.heartbeat.n_labels = open_txns_copy_names(&s->open_txns, session, labels);
     session_acks_take(s, session, &acks, &m.heartbeat.acks);

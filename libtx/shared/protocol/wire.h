@@ -209,6 +209,7 @@ struct wire_decided {
  * WIRE_CLOSE_SESSION. */
 struct wire_heartbeat {
     uint64_t session, nonce;
+    uint64_t next_sequence; /* no transaction with this number or a higher one has begun yet; 0: unstated */
     struct wire_acks acks;
     size_t n_labels; /* number of labels of open transactions; at most LABEL_LIMIT */
     const struct wire_label *labels;

@@ -79,7 +79,8 @@ static const struct {
     {"locks", false},          {"key_untold", false},     {"unlock", true},
     {"point_create", true},    {"point_ledger", true},    {"snapshot_open", true},
     {"snapshot_keep", true},   {"snapshot_close", true},  {"salvage", true},
-    {"confirm_restore", true}, {"history", false},        {"missing", false},
+    {"confirm_restore", true}, {"confirm_restart", true}, {"history", false},
+    {"missing", false},
 };
 
 enum { VERBS = sizeof commands / sizeof *commands };

@@ -1,0 +1,150 @@
+/* restart: finds the databases that have not shown their count, and the transactions that are too new to be in
+ * a lost log. */
+#include "coordinator/leader/recovery/restart.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "coordinator/leader/core/state.h"
+#include "coordinator/leader/recovery/witness.h"
+
+/* A session that is older than this leader, and still sends heartbeats. */
+struct survivor {
+    uint64_t session;
+    uint32_t first_request; /* the number of its first heartbeat here */
+    uint64_t later_from;    /* its transactions from this number on began under this leader; 0: unknown */
+    UT_hash_handle hh;
+};
+
+struct restart {
+    bool is_log_current;    /* lasts as long as the process */
+    uint64_t first_session; /* sessions from this number on were opened under this leader */
+    struct survivor *survivors;
+    char awaited[NAME_LIMIT + 1]; /* the result of find_unseen() at the last tick; "": none */
+};
+
+struct unseen_search {
+    const struct leader *leader;
+    const char *found;
+};
+
+static bool search_unseen(void *arg, const struct ledger_resource *r)
+{
+    struct unseen_search *search = arg;
+
+    if (witness_is_unseen(search->leader, r->name) &&
+        ledger_drain_state(search->leader->ledger, r->name) != DRAIN_DONE)
+        search->found = r->name;
+    return search->found == NULL;
+}
+
+static const char *find_unseen(const struct leader *ld)
+{
+    struct unseen_search search = {.leader = ld};
+
+    ledger_each_resource(ld->ledger, search_unseen, &search);
+    return search.found;
+}
+
+static struct survivor *survivor_find(const struct restart *r, uint64_t session)
+{
+    struct survivor *s;
+
+    HASH_FIND(hh, r->survivors, &session, sizeof session, s);
+    return s;
+}
+
+static bool began_later(const struct restart *r, const struct txid *id)
+{
+    const struct survivor *s = survivor_find(r, id->session);
+
+    return id->session >= r->first_session ||
+           (s != NULL && s->later_from != 0 && id->sequence >= s->later_from);
+}
+
+const char *restart_find_awaited(const struct leader *ld, const struct txid *id)
+{
+    const struct restart *r = ld->restart;
+    const struct decision *d;
+
+    if (r->is_log_current || id->sequence == TXID_TRIAL || ledger_session_lost(ld->ledger, id->session))
+        return NULL;
+    d = ledger_decision(ld->ledger, id->session, id->sequence);
+    if (d != NULL && d->verdict != VERDICT_STAGED)
+        return NULL;
+    if (!ld->leading)
+        return find_unseen(ld);
+    return *r->awaited == '\0' || began_later(r, id) ? NULL : r->awaited;
+}
+
+/* ◆ Skips the session's first heartbeat, because the client may have built it before the restart. */
+void restart_note_heartbeat(struct leader *ld, const struct reply_to *from, const struct wire_heartbeat *m)
+{
+    struct restart *r = ld->restart;
+    struct survivor *s;
+
+    if (r->is_log_current || m->session >= r->first_session || m->next_sequence == 0)
+        return;
+    s = survivor_find(r, m->session);
+    if (s == NULL) {
+        s = leader_alloc(1, sizeof *s);
+        s->session = m->session;
+        s->first_request = from->request;
+        HASH_ADD(hh, r->survivors, session, sizeof s->session, s);
+    } else if (s->later_from == 0 && from->request != s->first_request) {
+        s->later_from = m->next_sequence;
+    }
+}
+
+bool leader_is_log_current(const struct leader *ld)
+{
+    return ld->restart->is_log_current;
+}
+
+void leader_trust_log(struct leader *ld)
+{
+    ld->restart->is_log_current = true;
+}
+
+/* The part of the leader */
+
+/* ◆ Keeps the doubt while the log is known to be old, because the next leader would not know that. */
+static void restart_tick(struct leader *ld)
+{
+    struct restart *r = ld->restart;
+    const char *unseen;
+
+    if (r->is_log_current)
+        return;
+    unseen = find_unseen(ld);
+    snprintf(r->awaited, sizeof r->awaited, "%s", unseen != NULL ? unseen : "");
+    r->is_log_current = unseen == NULL && !witness_is_awaited(ld, NULL);
+}
+
+static void restart_begin(struct leader *ld)
+{
+    struct ledger_counts counts;
+
+    ledger_count(ld->ledger, &counts);
+    ld->restart->first_session = counts.next_session;
+    restart_tick(ld);
+}
+
+static void restart_clear(struct leader *ld, bool notify)
+{
+    struct survivor *s = ld->restart->survivors, *next;
+
+    (void)notify;
+    HASH_CLEAR(hh, ld->restart->survivors);
+    for (; s != NULL; s = next) {
+        next = s->hh.next;
+        free(s);
+    }
+}
+
+const struct leader_part restart_part = {
+    PART_STATE(restart),
+    .begin = restart_begin,
+    .tick = restart_tick,
+    .clear = restart_clear,
+};
