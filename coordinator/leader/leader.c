@@ -108,16 +108,6 @@ static void set_time(struct leader *ld, uint64_t now, uint64_t wall)
     ld->wall = wall;
 }
 
-static void not_leading(struct leader *ld, const struct reply_to *from)
-{
-    if (ld->leader_id != 0)
-        leader_reply_error(ld, from, TX_ENOTLEADER, "node %llu does not lead its group",
-                           (unsigned long long)ld->options.node_id);
-    else
-        leader_reply_error(ld, from, TX_ENOTLEADER, "node %llu knows of no leader: its group lacks a majority",
-                           (unsigned long long)ld->options.node_id);
-}
-
 /* Whether a program that names `group`, or 0 for none, may work with this one. Counts it if not. */
 static bool check_sender_group(struct leader *ld, uint64_t group)
 {
@@ -184,7 +174,7 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
     reach_note_request(ld, sender, from, m);
     if (!ld->leading) {
         if (m->type != WIRE_OUTCOME || !lookups_answer_if_final(ld, from, &m->outcome))
-            not_leading(ld, from);
+            leader_reply_not_leading(ld, from);
         return;
     }
     switch (m->type) {

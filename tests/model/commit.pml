@@ -783,6 +783,14 @@ end:
     :: d_step { client == VOTING && ALL(DIRECT_YES) && outcome(log) == FORGOTTEN -> client = ROLLING_BACK; tell(ABORT) }
 #endif
 #endif
+#ifndef PARALLEL
+    /* rpc_count_refusal(): no copy of the request was sent, or each was answered with "not proposed". Then it
+     * has never become a fact for a leader. */
+    :: d_step { client == VOTING && ALL(DIRECT_YES) -> client = ROLLING_BACK; tell(ABORT) }
+#endif
+#ifdef BREAK_DEPOSED_UNPROPOSED
+    :: d_step { client == ASKING && flight != NONE -> client = ROLLING_BACK; ask_commit = false; tell(ABORT) }
+#endif
 #ifdef BREAK_CLIENT_GIVES_UP
     :: d_step { client == ASKING -> client = ROLLING_BACK; tell(ABORT) }
 #endif

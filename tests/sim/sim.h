@@ -265,6 +265,7 @@ enum sabotage {
     X(copy_kept_session)     \
     X(resend_forgotten)      \
     X(outage_refused)        \
+    X(unproposed)            \
     X(fenced)                \
     X(decided_twice)         \
     X(decided_otherwise)     \

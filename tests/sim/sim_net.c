@@ -8,8 +8,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/leader/leader.h"
 #include "libtx/shared/net/channel.h"
+#include "libtx/shared/protocol/wire_batch.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/sim_world.h"
 
 enum { CONNECT_US = 3000, ADDRESS_SIZE = 32, ECHOES = 16 };
 
@@ -20,6 +23,7 @@ struct packet {
     uint32_t id;
     const struct proc *sender;
     uint64_t sent_us;
+    size_t decision; /* numbers a request that may ask for a decision, and its copies; 0: it is none */
     char address[ADDRESS_SIZE]; /* lets a replayed request reach a restarted process; may be empty */
     size_t len;
     uint8_t data[];
@@ -262,9 +266,49 @@ void net_echo(const struct proc *p)
     }
 }
 
-static void transmit(const struct proc *from, const struct proc *to, const struct packet *p)
+/* A client counts the answers "not proposed", because a real connection delivers each message at most once. So
+ * only a request that a leader has taken arrives twice, and only at a leader. */
+enum fate { FATE_OPEN, FATE_TAKEN, FATE_REFUSED };
+enum { FATES = 1 << 20 };
+static uint8_t fates[FATES];
+
+static bool is_follower(const struct proc *p)
+{
+    return p->kind == PROC_NODE && !(node_leads(p) && leader_is_active(node_leader(p)));
+}
+
+static bool is_batch_or(const struct packet *p, enum wire_type type)
+{
+    return wire_batch_is(p->data, p->len) ||
+           (p->len >= WIRE_HEADER_SIZE && p->data[0] == 'A' && p->data[2] == type);
+}
+
+static size_t number_decision(const struct proc *from, const struct proc *to, const struct packet *p)
+{
+    static size_t n;
+
+    if (from->kind == PROC_NODE || to->kind != PROC_NODE || !is_batch_or(p, WIRE_DECIDE))
+        return 0;
+    n = n % (FATES - 1) + 1;
+    fates[n] = FATE_OPEN;
+    return n;
+}
+
+static bool may_deliver(const struct packet *p, const struct proc *to)
+{
+    enum fate before = fates[p->decision];
+
+    if (p->decision == 0)
+        return true;
+    if (before == FATE_OPEN)
+        fates[p->decision] = is_follower(to) ? FATE_REFUSED : FATE_TAKEN;
+    return before == FATE_OPEN || (before == FATE_TAKEN && !is_follower(to));
+}
+
+static void transmit(const struct proc *from, const struct proc *to, struct packet *p)
 {
     sim_tally->messages++;
+    p->decision = number_decision(from, to, p);
     if (end_at(p->to) != NULL && end_at(p->to)->listens)
         remember(to, p);
     if (net_is_cut(from, to))
@@ -274,6 +318,8 @@ static void transmit(const struct proc *from, const struct proc *to, const struc
         return;
     }
     post(p, draw_delay(), false);
+    if (is_follower(from) && is_batch_or(p, WIRE_ERROR))
+        return;
     if (sim_chance(net_weather.duplicate)) {
         sim_count(FAULT_duplicate);
         post(p, draw_delay(), true);
@@ -437,6 +483,10 @@ int channel_receive(struct channel *c, struct channel_message *m)
     s->first = p->next;
     if (s->first == NULL)
         s->last = &s->first;
+    if (!may_deliver(p, s->proc)) {
+        free(p);
+        return channel_receive(c, m);
+    }
     memset(m, 0, sizeof *m);
     m->data = p->data;
     m->len = p->len;

@@ -30,6 +30,8 @@ int __wrap_rpc_result(struct rpc *c, const struct wire_message **reply, struct t
 {
     int rc = __real_rpc_result(c, reply, e);
 
+    if (rc == TX_EUNREACHABLE && c->want == WIRE_DECIDED && c->check_ms != 0) /* it was sent */
+        sim_count(FAULT_unproposed);
     if (sim_options.sabotage == SABOTAGE_CLIENT_GIVES_UP && rc == TX_ETIMEOUT && c->want == WIRE_DECIDED)
         c->sent = false;
     return rc;

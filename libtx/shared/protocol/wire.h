@@ -209,7 +209,6 @@ struct wire_decided {
  * WIRE_CLOSE_SESSION. */
 struct wire_heartbeat {
     uint64_t session, nonce;
-    uint64_t next_sequence; /* no transaction with this number or a higher one has begun yet; 0: unstated */
     struct wire_acks acks;
     size_t n_labels; /* number of labels of open transactions; at most LABEL_LIMIT */
     const struct wire_label *labels;
@@ -218,6 +217,7 @@ struct wire_heartbeat {
     struct wire_list details; /* adds to `open`, and replaces entries of it */
     struct wire_list stamps;  /* of the direct branches in `open` */
     struct wire_list parts;   /* the transactions that span services */
+    uint64_t next_sequence;   /* no transaction with this number or a higher one has begun yet; 0: unstated */
 };
 
 struct wire_outcome {
@@ -591,6 +591,9 @@ struct wire_error {
     /* Why WIRE_LOCATE finds no agent. It is encoded only if stated, so that a refusal is the same in every
      * version. */
     struct wire_cause cause;
+    /* ◆ With TX_ENOTLEADER: the node did not lead when this copy of the request arrived, and has proposed
+     * nothing for it. A deposed leader's answer lacks this, because its proposal may still win. */
+    bool is_unproposed;
 };
 
 struct wire_message {

@@ -199,6 +199,29 @@ static void notice_image(void **state)
 
 TEST_ROWS(lone_witnesses, notice_image);
 
+/* Only bank_a has a later count, and its agent comes back after the image's session has expired. */
+TEST(test_a_branch_waits_for_the_count_of_another_database)
+{
+    tx_client *client = kit_client(&kit);
+    char id[KIT_ID_SIZE];
+
+    raise_counts(client);
+    take_image();
+    outdate_image(client);
+    commit_half(client, 1, id);
+    world_sql(kit.bank[1], "DELETE FROM assent.witness");
+    swap_with_image();
+    start_nodes();
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 1, "its session has ended");
+    world_process_start_ready(kit.agent[1], NULL);
+    kit_await_admin(&kit, WORLD_ARGS("show", id), DONE, "until the witness count in bank_a");
+    world_sleep_ms(1500); /* outlasts a new leader's wait for the databases that are up */
+    assert_int_equal(world_prepared_count(kit.bank[1]), 1);
+    world_process_start_ready(kit.agent[0], NULL);
+    await_left_to_operator(id);
+    finish_restore(id);
+}
+
 TEST(test_a_rehearsal_with_an_image_leaves_the_original_alone)
 {
     tx_client *client = kit_default_client(&kit);
@@ -261,7 +284,7 @@ TEST(test_a_forged_count_raises_no_alarm)
     assert_no_alarm();
 }
 
-TEST(test_a_locked_count_does_not_stop_recovery)
+TEST(test_the_operator_ends_the_wait_for_a_locked_count)
 {
     tx_client *client = kit_client(&kit);
     PGconn *locker = kit_connect(&kit, 0), *root = world_server_connect(kit.bank[0], "postgres");
@@ -280,8 +303,11 @@ TEST(test_a_locked_count_does_not_stop_recovery)
     world_process_kill(kit.node[1]);
     kit_exec(locker, sql);
     start_nodes();
-    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, "transactions are not rolled back: 1");
     transfer_with_new_client();
+    assert_int_equal(world_prepared_count(kit.bank[0]), 1);
+    kit_assert_admin(&kit, WORLD_ARGS("confirm-restart", "--yes"), DONE, "data is current");
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
     kit_await_admin(&kit, WORLD_ARGS("doctor"), DONE, "0 errors");
     mysql_close(my);
     PQfinish(root);
@@ -309,6 +335,29 @@ TEST(test_three_images_are_noticed)
     await_left_to_operator(id);
     kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "commit", "--yes"), DONE, "commit");
     finish_restore(id);
+}
+
+/* Each node restarts while bank_b's agent is down, but never all at once. */
+TEST(test_a_rolling_restart_waits_for_no_count)
+{
+    tx_client *client = kit_client(&kit);
+    PGconn *conn = kit_connect(&kit, 0);
+    txn *t = kit_begin(client);
+    char sql[KIT_ID_SIZE + 64];
+
+    snprintf(sql, sizeof sql, "BEGIN; PREPARE TRANSACTION 'assent-%s-1'", txn_id(t));
+    txn_free(t);
+    raise_counts(client);
+    tx_client_close(client);
+    world_process_kill(kit.agent[1]);
+    for (unsigned id = 1; id <= 3; id++) {
+        assert_int_equal(world_process_stop(kit.node[id]), 0);
+        world_process_start_ready(kit.node[id], NULL);
+        (void)kit_await_group(&kit);
+    }
+    kit_exec(conn, sql);
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    PQfinish(conn);
 }
 
 /* Its number's later owner must neither hide the branch, nor take it along when it closes. */
