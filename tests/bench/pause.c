@@ -104,7 +104,7 @@ static void measure_commands(void)
 {
     const char *const *commands[COMMANDS] = {WORLD_ARGS("status"),
                                              WORLD_ARGS("restore-point", "bench", "--dir", world_dir(d.world)),
-                                             WORLD_ARGS("snapshot", "--", "true")};
+                                             WORLD_ARGS("snapshot", "--", "true", "{snapshot}")};
     struct bench_samples samples[COMMANDS] = {0};
     uint64_t begun_ms = world_now_ms(), commits = 0;
 

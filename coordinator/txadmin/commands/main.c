@@ -75,7 +75,7 @@ static const struct command commands[] = {
      "run statements or scripts in one transaction", cmd_exec,
      "All steps commit, or none does. They run in order, each on its resources in parallel. Ctrl-C rolls\n"
      "back, and so does --timeout, which is 1min here. It needs a key with the role client.\n"
-     "A script may have its own BEGIN and COMMIT. Known tools' Down parts never run.\n"
+     "A script may have its own BEGIN and COMMIT. Its Down part is skipped or refused.\n"
      "Exit status 0 means committed, 7 unknown, and 1 to 5 that nothing is committed.\n"
      "\n"
      "# The division fails if the account is missing. An UPDATE alone would not.\n"
@@ -201,7 +201,8 @@ static const struct command commands[] = {
      "read or dump all PostgreSQL databases as of one moment", cmd_snapshot,
      "Prints a snapshot for each database, and keeps them open until you press Ctrl-C. Or it runs COMMAND\n"
      "for each database, with PGHOST, PGPORT, PGDATABASE, ASSENT_RESOURCE and ASSENT_SNAPSHOT set.\n"
-     "It replaces {resource} and {snapshot} in COMMAND, and adds the snapshot's option to pg_dump:\n"
+     "It replaces {resource} and {snapshot} in COMMAND, and adds the snapshot's option to pg_dump.\n"
+     "It refuses another COMMAND unless that mentions {snapshot} or ASSENT_SNAPSHOT.\n"
      "\n"
      "  txadmin snapshot -- pg_dump -U backup -Fc -f {resource}.dump"},
     {"keygen", "FILE", 0, 1, "name role resources kubernetes ", "create a key pair", cmd_keygen,

@@ -4,27 +4,23 @@
 
 #include "coordinator/txadmin/exec/split.h"
 
-/* Zero at the beginning of a script. */
+/* Zero at the beginning of a script. Each line is that of a reversal heading, or 0. */
 struct headings {
-    enum {
-        HEADINGS_NO_UP,
-        HEADINGS_TITLED_UP, /* counts from the next statement on, because a file's summary may describe both
-                               parts */
-        HEADINGS_UP,
-    } up;
-    unsigned down_line;     /* of a reversal heading after an Up, until a statement or another Up follows */
-    unsigned early_line;    /* of a bare Down heading before any Up */
-    bool has_early_work;    /* a statement follows `early_line` */
-    unsigned reversal_line; /* the result: the first reversal heading with a statement below it, or 0 */
-    /* These three also count a vague heading, such as "Forward" or "Undo". */
-    bool has_any_up;
-    unsigned any_down_line, warning_line; /* like `down_line` and `reversal_line` */
-    bool is_down_firm;                    /* only a mark or a bare "Up" ends the part at `down_line` */
-    bool has_dotted_up;                   /* after "-- up.", a "-- down." is never the end of a sentence */
-    bool has_dbmate_up;
+    bool has_work;    /* a statement other than SET has been passed */
+    bool has_up;      /* an Up heading begins a part */
+    bool mentions_up; /* an Up heading has been passed, even one that may belong to the file's summary */
+    /* The first work has a reversal heading that is no label in the file's summary, such as "Rollback:". */
+    bool begins_as_reversal;
+    unsigned open_line;    /* no statement has followed this heading yet */
+    bool is_open_label;    /* the heading in `open_line` has a colon */
+    unsigned leading_line; /* above the script's first work */
+    unsigned later_line;   /* between statements */
 };
 
 /* Call this for each piece. `from` is the lexer before split_next() returned it. */
 void headings_take_piece(struct headings *h, const struct piece *p, struct lexer from);
+/* Returns the line of a reversal heading with a statement below it. Returns 0 if there is none, or if the whole
+ * script is a reversal, which the user has then chosen. */
+unsigned headings_find_reversal(const struct headings *h);
 
 #endif

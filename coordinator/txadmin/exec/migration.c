@@ -21,15 +21,27 @@ static bool mentions(const struct piece *p, const char *word)
     return false;
 }
 
-static bool resets_path(const struct piece *p)
+static bool is_begin(const struct token *head)
+{
+    return token_is(head, "BEGIN") || (token_is(head, "START") && token_is(head + 1, "TRANSACTION"));
+}
+
+static enum migration_path find_path_change(const struct piece *p)
 {
     const struct token *name = &p->head[TOKEN_IS_ANY(&p->head[1], "LOCAL", "SESSION") ? 2 : 1];
     bool is_path =
         token_is(name, "SEARCH_PATH") || (name->kind == TOKEN_QUOTED && mentions(p, "\"search_path\""));
 
     if (token_is(&p->head[0], "RESET"))
-        return is_path || token_is(name, "ALL");
-    return token_is(&p->head[0], "SET") && is_path && token_is(name + 2, "DEFAULT");
+        return is_path || token_is(name, "ALL") ? MIGRATION_PATH_RESET : MIGRATION_PATH_UNUSED;
+    if (token_is(&p->head[0], "SELECT") && mentions(p, "set_config('search_path', '"))
+        return MIGRATION_PATH_SET; /* as pg_dump does */
+    if (!token_is(&p->head[0], "SET"))
+        return is_begin(p->head) ? MIGRATION_PATH_UNUSED : MIGRATION_PATH_USED;
+    if (is_path && token_is(name + 2, "DEFAULT"))
+        return MIGRATION_PATH_RESET;
+    return (is_path && !token_is(name + 1, "FROM")) || token_is(name, "SCHEMA") ? MIGRATION_PATH_SET
+                                                                                : MIGRATION_PATH_UNUSED;
 }
 
 static bool changes_session(const struct piece *p)
@@ -60,9 +72,9 @@ static void describe(const struct migration *m, struct migration_statement *s)
 {
     const struct token *head = s->piece.head;
 
-    s->resets_path = resets_path(&s->piece);
-    s->changes_session =
-        s->resets_path || changes_session(&s->piece) || (m->may_undo_session && token_is(head, "ROLLBACK"));
+    s->path = find_path_change(&s->piece);
+    s->changes_session = s->path == MIGRATION_PATH_RESET || changes_session(&s->piece) ||
+                         (m->may_undo_session && token_is(head, "ROLLBACK"));
     s->may_return_rows = s->piece.has_returning || TOKEN_IS_ANY(head, "SELECT", "WITH", "VALUES", "TABLE", "(",
                                                                 "FETCH", "EXECUTE", "EXPLAIN");
 }
@@ -73,11 +85,6 @@ static void describe(const struct migration *m, struct migration_statement *s)
 static const struct token *skip_verb(const struct token *head)
 {
     return head + (TOKEN_IS_ANY(head + 1, "WORK", "TRANSACTION") ? 2 : 1);
-}
-
-static bool is_begin(const struct token *head)
-{
-    return token_is(head, "BEGIN") || (token_is(head, "START") && token_is(head + 1, "TRANSACTION"));
 }
 
 static bool is_plain_commit(const struct token *head)

@@ -18,12 +18,20 @@ struct migration {
     bool has_savepoint, may_undo_session;
 };
 
+/* What a statement does with search_path */
+enum migration_path {
+    MIGRATION_PATH_USED, /* it may look names up */
+    MIGRATION_PATH_UNUSED,
+    MIGRATION_PATH_SET,
+    MIGRATION_PATH_RESET, /* to the default of the agent's role */
+};
+
 struct migration_statement {
     struct piece piece; /* PIECE_END: there are no more */
     const char *prefix; /* precedes the piece's text */
     /* It may change a setting that txadmin depends on, so no later statement may be sent with it. */
     bool changes_session;
-    bool resets_path; /* it sets search_path to the default of the agent's role */
+    enum migration_path path;
     bool may_return_rows;
 };
 

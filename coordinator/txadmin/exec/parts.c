@@ -187,8 +187,6 @@ int parts_take_statement(struct parts *p, const struct piece *s, struct lexer fr
         if (take_token(p, &t, e) != TX_OK)
             return TX_EINVAL;
     }
-    if (p->work_line != 0 && p->work_line < p->lone_down_line)
-        p->ignored_down_line = p->lone_down_line;
     if (token_is(s->head, "SET"))
         p->has_begun = had_begun; /* a setting may precede a chosen reversal */
     else if (p->work_line == 0 && !p->is_down)
@@ -198,14 +196,12 @@ int parts_take_statement(struct parts *p, const struct piece *s, struct lexer fr
 
 int parts_take_end(struct parts *p, struct tx_error *e)
 {
-    if ((p->up_tools & p->down_tools) != 0 || p->has_foreign_pair)
-        return TX_OK;
-    if (p->ignored_down_line == 0)
-        p->ignored_down_line = p->headings.warning_line;
-    if (p->headings.reversal_line == 0)
+    unsigned line = headings_find_reversal(&p->headings);
+
+    if (line == 0 || (p->up_tools & p->down_tools) != 0 || p->has_foreign_pair)
         return TX_OK;
     return err_set(e, TX_EINVAL,
                    "line %u: a Down part begins here, and it would run too. Remove that part, or reword this "
                    "line if it is a plain comment",
-                   p->headings.reversal_line);
+                   line);
 }

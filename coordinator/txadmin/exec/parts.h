@@ -17,8 +17,7 @@ struct parts {
     unsigned work_line;      /* of the first statement other than SET */
     unsigned lone_down_line; /* of a foreign Down mark that counts only if its Up mark follows */
     enum mark_tool lone_down_tool;
-    unsigned ignored_down_line; /* of a lone Down mark with work before and after it, or of a vague heading */
-    struct mark doubt;          /* leaves open whether the next statement should run */
+    struct mark doubt; /* leaves open whether the next statement should run */
     unsigned doubt_line;
     unsigned down_tools;      /* a bit for each tool whose MARK_DOWN has been passed */
     bool has_foreign_pair;    /* all marks of a foreign tool have been passed */

@@ -14,10 +14,10 @@ struct plan_resource {
     bool gets_text;                   /* one of its steps is not a named statement */
     bool is_set_up;                   /* it may idle; see session_set_up() */
     bool is_login_checked;            /* see findings_check_login() */
-    char *search_path;                /* that of the plan's role, as a list for SET; owned; NULL: no role */
-    unsigned line, last_line;         /* the part of a script that was sent last; 0: none is running */
-    cJSON *error;                     /* what its server has refused, see findings.h; owned; may be NULL */
-    struct tx_error failure;          /* why its statement has failed; TX_OK: none has */
+    char *search_path;        /* that of the plan's role, as a list for SET; owned; NULL: no role, or unknown */
+    unsigned line, last_line; /* the part of a script that was sent last; 0: none is running */
+    cJSON *error;             /* what its server has refused, see findings.h; owned; may be NULL */
+    struct tx_error failure;  /* why its statement has failed; TX_OK: none has */
 };
 
 struct plan_targets {

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "coordinator/txadmin/exec/findings.h"
+#include "coordinator/txadmin/exec/migration.h"
 #include "libtx/shared/util/memory.h"
 #include "libtx/txn/core/txn.h"
 
@@ -102,6 +103,48 @@ static const struct plan_targets *find_databases(struct exec_plan *p)
     return &p->own.on;
 }
 
+static bool is_target(const struct plan_step *s, const struct plan_resource *r)
+{
+    for (size_t i = 0; i < s->on.n; i++) {
+        if (s->on.items[i] == r)
+            return true;
+    }
+    return false;
+}
+
+/* Returns whether a statement would run in the resource without a search_path that the steps have set. */
+static bool needs_path(const struct exec_plan *p, const struct plan_resource *r)
+{
+    bool is_set = false;
+
+    for (const struct plan_step *s = p->first; s != NULL; s = s->next) {
+        struct migration m = migration_new(s->file != NULL ? s->script : s->statement.text, true);
+        struct migration_statement next;
+
+        while (is_target(s, r)) {
+            int rc = migration_next(&m, &next, &(struct tx_error){0});
+
+            if (!is_set && (rc != TX_OK || (next.piece.kind != PIECE_END && next.path == MIGRATION_PATH_USED)))
+                return true;
+            if (rc != TX_OK || next.piece.kind == PIECE_END)
+                break;
+            if (next.path == MIGRATION_PATH_SET || next.path == MIGRATION_PATH_RESET)
+                is_set = next.path == MIGRATION_PATH_SET;
+        }
+    }
+    return false;
+}
+
+/* Refuses to run in the agent's path, where a name could mean another schema's table. */
+static int accept_unknown_path(const struct exec_plan *p, const struct plan_resource *r, const char *remedy,
+                               struct tx_error *e)
+{
+    if (!needs_path(p, r))
+        return TX_OK;
+    return err_set(e, TX_EINVAL, "%s: the search_path of --role is unknown. Begin with SET search_path, or %s",
+                   r->name, remedy);
+}
+
 static int read_paths(struct runner *reader, struct exec_plan *p, struct tx_error *e)
 {
     const struct plan_targets *on = find_databases(p);
@@ -109,27 +152,25 @@ static int read_paths(struct runner *reader, struct exec_plan *p, struct tx_erro
     struct plan_targets readable = {0};
     int rc = exec_on(reader, on, MAY_READ_PATHS, NULL, rights, e);
 
-    for (size_t i = 0; i < on->n && rc == TX_OK; i++) {
-        if (strcmp(value_of(rights[i], 0), "t") == 0)
+    for (size_t i = 0; i < on->n; i++) {
+        if (rc == TX_OK && strcmp(value_of(rights[i], 0), "t") == 0)
             readable.items[readable.n++] = on->items[i];
-        else
-            findings_add_note(
-                &p->own, i, "WARNING", 0,
-                "--role keeps the agent's search_path, because the agent may not read the role's. "
-                "Let it read pg_db_role_setting, pg_roles, pg_database and pg_settings");
+        else if (rc == TX_OK)
+            rc = accept_unknown_path(
+                p, on->items[i], "let the agent read pg_db_role_setting, pg_roles, pg_database and pg_settings",
+                e);
         txn_rows_free(rights[i]);
     }
     if (rc == TX_OK)
         rc = exec_on(reader, &readable, session_search_path_sql, p->role, paths, e);
-    for (size_t i = 0, k = 0; k < readable.n && rc == TX_OK; i++) {
-        if (on->items[i] != readable.items[k])
-            continue;
-        on->items[i]->search_path = join(value_of(paths[k], 0), "");
-        if (strcmp(value_of(paths[k], 1), "t") == 0)
-            findings_add_note(&p->own, i, "WARNING", 0,
-                              "--role keeps the agent's search_path, because the role has none of its own. If "
-                              "that is wrong, set one with ALTER ROLE");
-        txn_rows_free(paths[k++]);
+    for (size_t i = 0; i < readable.n; i++) {
+        if (rc == TX_OK && strcmp(value_of(paths[i], 1), "t") != 0)
+            readable.items[i]->search_path = join(value_of(paths[i], 0), "");
+        else if (rc == TX_OK)
+            rc = accept_unknown_path(
+                p, readable.items[i],
+                "give the role a path with ALTER ROLE, because the agent's own hides the server's", e);
+        txn_rows_free(paths[i]);
     }
     return rc;
 }

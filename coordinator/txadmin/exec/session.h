@@ -13,8 +13,8 @@
 
 #define SESSION_ALLOW_IDLING "SET LOCAL idle_in_transaction_session_timeout = 0"
 
-/* Reads the search_path of the plan's role, if it has one, in a transaction of its own. If a server hides it,
- * the agent's path stays, with a warning. */
+/* Reads the search_path of the plan's role, if it has one, in a transaction of its own. TX_EINVAL: a server
+ * hides it, and the steps do not set a path themselves. */
 int session_find_paths(struct runner *r, struct exec_plan *p, struct tx_cause *cause, struct tx_error *e);
 /* Takes that role and its path. */
 int session_take_role(struct runner *r, struct exec_plan *p, struct tx_error *e);

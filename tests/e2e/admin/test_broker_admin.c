@@ -268,7 +268,7 @@ TEST(test_doctor_names_a_key_that_cannot_recover)
 static void assert_backups_work(void)
 {
     ADMIN(0, "broker: left out", "restore-point", "nightly", "--max-pause=5s");
-    ADMIN(0, "broker is left out", "snapshot", "--max-pause=5s", "--", "true");
+    ADMIN(0, "broker is left out", "snapshot", "--max-pause=5s", "--", "true", "{snapshot}");
     ADMIN(0, "", "backup", "ledger.backup");
 }
 

@@ -52,16 +52,17 @@ static const struct shell_case cases[] = {
     {"test_mismatched_headings",
      SCRIPT_TOOLS
      "psql -Xq \"$A\" -c 'CREATE TABLE kept ()'\n"
-     "for pair in '+goose Up/Down' 'Up Migration/Down' 'Up/Down (rollback)' 'Up/DOWN: all' Up/Rollback; do\n"
+     "for pair in '+goose Up/Down' 'Up Migration/Down' 'Up/Down (rollback)' 'Up/DOWN: all' Up/Rollback \\\n"
+     "  Users/Down Users/Revert Forward/Undo Users/down.; do\n"
      "  printf -- '-- %s\\nTABLE kept;\\n-- %s\\nDROP TABLE kept;\\n' \"${pair%/*}\" \"${pair#*/}\" >lf.sql\n"
      "  { printf '\\357\\273\\277'; sed 's/$/\\r/' lf.sql; } >crlf.sql\n"
      "  for f in lf crlf; do x --role app --on bank_a -f $f.sql; done\n"
      "done 2>&1 | grep -c 'line 3: a Down part begins here'; both \"SELECT to_regclass('kept')\"",
-     {"10\nkept\n"}},
+     {"18\nkept\n"}},
     {"test_a_sentence_is_no_down_mark",
      SCRIPT_TOOLS "s $'CREATE TABLE above ();\\n-- Down migration is not supported\\nCREATE TABLE below ()'\n"
                   "both \"SELECT to_regclass('below')\"",
-     {"line 2: WARNING: this comment is no Down mark", "exit 0\nbelow\nbelow\n"}},
+     {"exit 0\nbelow\nbelow\n"}},
     {"test_dumps",
      SCRIPT_TOOLS
      "psql -Xq \"$A\" -c \"CREATE SCHEMA d; CREATE TABLE d.t (i serial PRIMARY KEY, t text);\n"
@@ -77,23 +78,26 @@ static const struct shell_case cases[] = {
      "CREATE TABLE accents (t text); $(yes \"INSERT INTO accents VALUES ('é');\" | head -n 500)\"\n"
      "both 'SELECT t, count(*) FROM accents GROUP BY t'",
      {"exit 0\né|500\né|500\n"}},
-    {"test_a_hidden_path_is_the_agents",
+    {"test_a_hidden_path_is_refused",
      SCRIPT_TOOLS
      "both 'CREATE SCHEMA mine AUTHORIZATION app; ALTER ROLE app SET search_path = mine'\n"
      "psql -Xq \"$A user=postgres\" -c 'REVOKE SELECT ON pg_db_role_setting FROM PUBLIC'\n"
-     "s 'CREATE TABLE placed ()'\n"
-     "both \"SELECT schemaname FROM pg_tables WHERE tablename = 'placed'\"\n"
+     "s 'CREATE TABLE misplaced ()'; s 'SET search_path = mine; RESET ALL; CREATE TABLE misplaced ()'\n"
+     "x --role app --on bank_b -c 'SET search_path = mine' --on bank_a -c 'CREATE TABLE misplaced ()'\n"
+     "s 'SET lock_timeout = 5000; SET search_path = mine; CREATE TABLE placed ()'\n"
+     "both \"SELECT schemaname FROM pg_tables WHERE tablename LIKE '%placed'\"\n"
      "both 'GRANT SELECT ON pg_db_role_setting TO PUBLIC; ALTER ROLE app RESET ALL;\n"
      "ALTER ROLE assent_agent SET search_path = mine, public'\n"
      "both \"SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity\n"
      "WHERE usename = 'assent_agent'\" >/dev/null\n"
-     "until s 'SHOW search_path' 2>&1 | grep -q 'exit 0'; do sleep 0.1; done\n"
+     "until s 'SET SCHEMA $$mine$$; SELECT 1' 2>&1 | grep -q 'exit 0'; do sleep 0.1; done\n"
      "x --role app --on bank_b -c 'SHOW search_path'; both 'ALTER ROLE assent_agent RESET search_path'\n"
      "both \"SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity\n"
      "WHERE usename = 'assent_agent'\" >/dev/null\n"
      "until s 'SHOW search_path' 2>&1 | grep -q 'exit 0'; do sleep 0.1; done",
-     {"bank_a: WARNING: --role keeps the agent's search_path", "exit 0\npublic\nmine\n",
-      "bank_b: WARNING: --role keeps the agent's search_path", "mine, public\n"}},
+     {"bank_a: the search_path of --role is unknown", "let the agent read", "exit 1", "is unknown", "exit 1",
+      "is unknown", "exit 1", "exit 0\nmine\nmine\n", "bank_b: the search_path of --role is unknown",
+      "ALTER ROLE", "exit 1"}},
     {"test_warnings_and_notices",
      SCRIPT_TOOLS
      "both 'CREATE TABLE alien (); GRANT SELECT ON alien TO app'; s $'\\nREVOKE ALL ON alien FROM PUBLIC'\n"

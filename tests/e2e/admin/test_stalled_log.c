@@ -81,7 +81,7 @@ TEST(test_an_open_snapshot_survives)
     struct world_process *dump =
         world_client_new(kit.world, "dump",
                          WORLD_ARGS(world_program(kit.world, "txadmin", program), "snapshot", "--", "sh", "-c",
-                                    "echo open; read line"));
+                                    "echo open; read line", "{snapshot}"));
 
     restart_into_pipe(kit.coordinator);
     world_process_start(dump, NULL);

@@ -123,7 +123,7 @@ TEST(test_an_agent_is_late_at_the_new_leader)
     world_process_signal(kit.agent[0], SIGSTOP);
     kit_assert_admin(&kit, WORLD_ARGS("node", "transfer"), 0, "transferred");
     point = txadmin_start(WORLD_ARGS("restore-point", "late", PATIENT));
-    snapshot = txadmin_start(WORLD_ARGS("snapshot", PATIENT, "--", "echo", "dumped"));
+    snapshot = txadmin_start(WORLD_ARGS("snapshot", PATIENT, "--", "echo", "dumped", "{snapshot}"));
     test = txadmin_start(WORLD_ARGS("resource", "test", "bank_a"));
     doctor = txadmin_start(WORLD_ARGS("doctor"));
     remove = txadmin_start(WORLD_ARGS("resource", "remove", "bank_a"));

@@ -232,7 +232,7 @@ TEST(test_300_databases_return_to_their_point)
     cJSON *point;
 
     world_process_await(load, "the load runs", PATIENCE_MS);
-    kit_assert_admin(&kit, WORLD_ARGS("snapshot", PATIENT, "--", "echo", "{resource}"), 0,
+    kit_assert_admin(&kit, WORLD_ARGS("snapshot", PATIENT, "--", "echo", "{resource}", "{snapshot}"), 0,
                      tenant_name(TENANTS - 1));
     write_everywhere("undecided", "ASSENT_CRASH=client.all_prepared=kill");
     write_everywhere("decided", "ASSENT_CRASH=client.decided=kill");

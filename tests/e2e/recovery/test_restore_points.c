@@ -1,5 +1,6 @@
 /* test_restore_points: txadmin restore-point and txadmin snapshot as an operator uses them, and their failures.
  * test_point_in_time.c does the restore. */
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "coordinator/ledger/backup.h"
@@ -100,7 +101,7 @@ TEST(test_concurrent_calls)
 
     for (int i = 0; i < CALLS; i++)
         calls[i] = txadmin_start(i % 2 == 0 ? WORLD_ARGS("restore-point", "cron", PATIENT)
-                                            : WORLD_ARGS("snapshot", PATIENT, "--", "true"));
+                                            : WORLD_ARGS("snapshot", PATIENT, "--", "true", "{snapshot}"));
     assert_commits_go_on();
     for (int i = 0; i < CALLS; i++)
         assert_int_equal(world_process_wait(calls[i], KIT_SETTLE_MS), 0);
@@ -199,12 +200,46 @@ TEST(test_commands)
         WORLD_ARGS("snapshot", PATIENT, "--", "sh", "-c",
                    "test {snapshot} = $ASSENT_SNAPSHOT && echo {resource} $ASSENT_RESOURCE $PGDATABASE {x}"),
         0, "bank_b bank_b bank {x}");
-    kit_assert_admin(&kit, WORLD_ARGS("snapshot", PATIENT, "--", "false"), 1, "false exited with status 1");
-    kit_assert_admin(&kit, WORLD_ARGS("snapshot", PATIENT, "--", "./no-such-program"), 1, "./no-such-program");
-    txadmin = txadmin_start(WORLD_ARGS("snapshot", PATIENT, "--", "sh", "-c", "echo started; exec sleep 60"));
+    kit_assert_admin(&kit, WORLD_ARGS("snapshot", PATIENT, "--", "false", "{snapshot}"), 1,
+                     "false exited with status 1");
+    kit_assert_admin(&kit, WORLD_ARGS("snapshot", PATIENT, "--", "./no-such-program", "{snapshot}"), 1,
+                     "./no-such-program");
+    txadmin = txadmin_start(
+        WORLD_ARGS("snapshot", PATIENT, "--", "sh", "-c", "echo started; exec sleep 60", "{snapshot}"));
     world_process_await(txadmin, "started", KIT_SETTLE_MS);
     assert_int_equal(world_process_stop(txadmin), 1);
     assert_true(snapshots_are_closed(NULL));
+}
+
+static void write_script(const char *name, const char *text, char path[WORLD_PATH_SIZE])
+{
+    FILE *f;
+
+    snprintf(path, WORLD_PATH_SIZE, "%s/%s", world_dir(kit.world), name);
+    f = fopen(path, "w");
+    assert_non_null(f);
+    fprintf(f, "#!/bin/sh\n%s\n", text);
+    assert_int_equal(fchmod(fileno(f), 0700), 0);
+    assert_int_equal(fclose(f), 0);
+}
+
+TEST(test_a_command_must_use_the_snapshot)
+{
+    char aware[WORLD_PATH_SIZE], unaware[WORLD_PATH_SIZE], path[8192];
+
+    write_script("aware", "echo \"got ${ASSENT_SNAPSHOT:+it}\"", aware);
+    write_script("unaware", "pg_dump -U app", unaware);
+    kit_assert_admin(&kit,
+                     WORLD_ARGS("snapshot", PATIENT, "--", "sh", "-c", "pg_dump -U app | gzip >/dev/null"), 2,
+                     "sh would not use the snapshot");
+    kit_assert_admin(&kit, WORLD_ARGS("snapshot", PATIENT, "--", "nice", "pg_dump", "-U", "app"), 2,
+                     "--snapshot={snapshot}");
+    kit_assert_admin(&kit, WORLD_ARGS("snapshot", PATIENT, "--", unaware), 2, "would not use the snapshot");
+    kit_assert_admin(&kit, WORLD_ARGS("snapshot", PATIENT, "--", aware), 0, "got it");
+    kit_assert_admin(&kit, WORLD_ARGS("snapshot", PATIENT, "--", "sh", aware), 0, "got it");
+    snprintf(path, sizeof path, "%s:%s", getenv("PATH"), world_dir(kit.world));
+    setenv("PATH", path, 1);
+    kit_assert_admin(&kit, WORLD_ARGS("snapshot", PATIENT, "--", "aware"), 0, "got it");
 }
 
 /* Runs `sql` in bank_b after the snapshot is taken, and before bank_b's command would read. */
@@ -217,7 +252,7 @@ static void assert_change(const char *sql, int code, const char *text)
               "CREATE TABLE s.p1 PARTITION OF s.p FOR VALUES IN (1)");
     kit_assert_admin(&kit,
                      WORLD_ARGS("snapshot", PATIENT, "--", "sh", "-c",
-                                "test {resource} = bank_a || psql -XqU postgres -c \"$0\"", sql),
+                                "test {resource} = bank_a || psql -XqU postgres -c \"$0\"", sql, "{snapshot}"),
                      code, text);
 }
 
@@ -323,7 +358,8 @@ TEST(test_two_resources_on_one_server)
     agent = world_agent_new(kit.world, "second", NULL, 0, WORLD_ARGS(resource));
     world_process_start_ready(agent, NULL);
     kit_await_admin(&kit, WORLD_ARGS("restore-point", "shared", PATIENT), 0, "second: PostgreSQL");
-    kit_assert_admin(&kit, WORLD_ARGS("snapshot", PATIENT, "--", "printenv", "PGDATABASE"), 0, "postgres");
+    kit_assert_admin(&kit, WORLD_ARGS("snapshot", PATIENT, "--", "printenv", "PGDATABASE", "ASSENT_SNAPSHOT"),
+                     0, "postgres");
 }
 
 TEST(test_what_cannot_take_part)

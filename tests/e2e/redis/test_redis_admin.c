@@ -233,7 +233,8 @@ TEST(test_points_and_snapshots_leave_redis_out)
     ASSERT_ADMIN(0, "Left out: jobs\n", "restore-point", "show", "p");
     ASSERT_ADMIN(0, "\"skipped\"", "--json", "restore-point", "show", "p");
     AWAIT_ADMIN(0, "Left out: jobs\n", "restore-point", "p", "--max-pause=5s", "--without=jobs");
-    AWAIT_ADMIN(0, "jobs is left out: Redis has no snapshots", "snapshot", "--max-pause=5s", "--", "true");
+    AWAIT_ADMIN(0, "jobs is left out: Redis has no snapshots", "snapshot", "--max-pause=5s", "--", "true",
+                "{snapshot}");
     AWAIT_ADMIN(1, "because Redis has no", "snapshot", "--without=bank_a,bank_b");
 }
 

@@ -50,16 +50,15 @@ TEST(runs_the_work)
         {"-- +goose Up\na\n-- +goose StatementEnd\nb;\n-- +goose Down\nROLLBACK;\n\\q", "a|b|"},
         {"-- +migrate Down\na;\n-- +migrate Up\nb;", "b|"},
         {"--migrate:up\nBEGIN; a; END\n-- migrate:down\nb;\n", "a|"},
-        {"-- migrate:up\na '\n-- migrate:down\n';\n-- migrate:downgrade\nb; -- migrate:down\nc",
+        {"-- migrate:up\na '\n-- migrate:down\n';\n-- migrate:downsize\nb; -- migrate:down\nc",
          "a '\n-- migrate:down\n'|b|c|"},
-        {"a;\n  -- +goose Down\nb", "a|b|"},
         {"a\n  -- +goose Down\nb", "a\n  -- +goose Down\nb|"},
         {"-- +migrate Up\na;\n-- -- +migrate Down\nb;\n-- +migrate  Down now\nc", "a|b|"},
         {"-- migrate:up -- note\na;\n-- -- migrate:down\nb;\n-- migrate:down -- note\nc", "a|b|"},
         {"--+goose up\na;\n--  +goose DOWN \nb", "a|"},
         {"-- +goose Up\n-- +migrate Up\na;\n-- +migrate Down\n-- +goose Down\nb", "a|"},
         {"SET a = 1;\n-- +migrate Up\nb;\n  -- +migrate Down\n", "SET a = 1|b|"},
-        {"a;\n-- scale down\n-- Down\n-- no down migration\n-- @UNDO\nb; -- !Downs\nc", "a|b|c|"},
+        {"a;\n-- scale down\n-- no down migration\n-- @UNDO\nb; -- !Downs\nc", "a|b|c|"},
         {"a '\n-- Down Migration\n'; b", "a '\n-- Down Migration\n'|b|"},
         {"SET a = 1;\n-- Down migration\nb", "SET a = 1|b|"},
         {"BEGIN;\n-- Down migration for 7\na; END", "a|"},
@@ -110,6 +109,11 @@ TEST(refuses_a_pair_of_plain_headings)
         "-- Up\nBEGIN; a;\n-- Down\nb; COMMIT",
         "-- Up migration of users\n-- Up\n-- Down\nb",
         "\n\n-- Down\nb;\n-- Up\na",
+        "\n\n-- Rollback\nb;\n-- Up: users\na",
+        "\n\n-- Revert\nb;\n-- Forward\na",
+        "-- migrate:up\na;\n-- migrate:downgrade\nb",
+        "-- Down: removes it\na;\n-- Down\nb",
+        "-- Rollback:\na;\n-- Down\nb",
     };
 
     for (size_t i = 0; i < sizeof scripts / sizeof *scripts; i++) {
@@ -118,13 +122,15 @@ TEST(refuses_a_pair_of_plain_headings)
     }
 }
 
-/* Checks the result with each kind of Up in line 1, a statement, `text` from line 3, and another statement. */
+/* Checks the result with each kind of Up or none in line 1, a statement, `text` from line 3, and another
+ * statement. */
 static void assert_after_each_up(const char *text, const char *expected, bool is_refused)
 {
     static const char *const ups[] = {
         "-- Up",         "-- UP: users",   "-- Up (apply)",   "-- Up Migration", "-- Up migration of users",
         "-- +goose Up",  "  -- +goose Up", "-- +migrate Up",  "-- migrate:up",   "-- !Ups",
         "-- upgrade --", "-- 1 up",        "-- Migration Up", "-- migrate up",   "-- UPGRADE SCRIPT 1.2",
+        "-- Forward",    "-- Users",
     };
 
     for (size_t i = 0; i < sizeof ups / sizeof *ups; i++) {
@@ -138,7 +144,7 @@ static void assert_after_each_up(const char *text, const char *expected, bool is
     }
 }
 
-TEST(refuses_a_reversal_heading_after_any_up)
+TEST(refuses_a_reversal_heading_below_work)
 {
     static const char *const headings[] = {
         "-- Down",
@@ -150,6 +156,13 @@ TEST(refuses_a_reversal_heading_after_any_up)
         "-- Down: Drop table users",
         "-- Down: drop users; loses data",
         "-- Rollback",
+        "-- Revert",
+        "-- == UNDO 2 ==",
+        "-- Undo (manual)",
+        "-- down.",
+        "-- Down migration for users",
+        "-- Rollback:\n--   DROP TABLE t;",
+        "-- 1 down\n-- 2 up",
         "--rollback:\r",
         "  -- === ROLLBACK (manual) ===",
         "/* Down */",
@@ -186,17 +199,19 @@ TEST(takes_sentences_and_commented_sql_for_no_heading)
         "-- Rollback is not supported",
         "-- Rollback: restore the backup",
         "-- Rollbacks",
+        "-- Rollback plan: see ticket",
+        "-- downsample",
+        "-- Undo log",
+        "-- Revert the default of 0042",
+        "-- Undo: run 7.down.sql",
         "-- Scale down",
         "-- Downgrade users",
         "-- Migration script 7",
         "-- up/down",
-        "-- See also the\n-- rollback script.",
-        "-- avoid a slow-\n-- down.",
         "-- Rollback 不可",
         "-- Downtime: none",
         "-- Down (or up) by ten",
         "-- Down (see the",
-        "-- This survives a\n-- rollback.",
         "-- ROLLBACK;",
         "--rollback DROP TABLE t;",
         "-- Down: DROP TABLE t",
@@ -208,7 +223,6 @@ TEST(takes_sentences_and_commented_sql_for_no_heading)
         "-- down: drop table t;",
         "-- down: drop table t; -- loses data",
         "-- Rollback (DELETE FROM t)",
-        "-- Rollback:\n--   DROP TABLE t;",
     };
 
     for (size_t i = 0; i < sizeof comments / sizeof *comments; i++)
@@ -225,26 +239,33 @@ TEST(takes_other_ups_and_downs_for_comments)
         "-- Down\n-- Up\na; b",
         "-- Up\na;\n-- Down to ten\nb",
         "-- Up 10 %\na;\n-- Down 10 %\nb",
-        "-- Update\na;\n-- Down\nb",
-        "-- Clean up\na;\n-- Down\nb",
-        "-- We clean\n-- up.\na;\n-- Down\nb",
-        "-- 1 up\na;\n-- 1 down\n-- 2 up\nb",
-        "-- Downgrade\na;\n-- Upgrade\nb",
         "-- Up\na; -- down\nb",
         "-- +goose Up\n-- Up\na;\n-- Down\nb;\n-- +goose Down\nc",
         "-- +migrate Down\nc;\n-- +migrate Up\na;\n-- Rollback\nb",
         "-- migrate:up\na; b;\n-- migrate:down\n-- Rollback\nc",
         "-- Up Migration\n-- Up\na;\n-- Down\nb;\n-- Down Migration",
         "-- Up\na;\n-- Down\nb;\n-- //@UNDO",
-        "a;\n-- Rollback\n-- Down (rollback)\n-- Down: users\nb",
-        "-- Rollback\na;\n-- Up\nb",
         "-- Up: adds a column\n-- Down: removes it\na; b",
-        "-- from the !Ups of 7.sql\na;\n-- Rollback\nb",
     };
 
     for (size_t i = 0; i < sizeof scripts / sizeof *scripts; i++)
         assert_string_equal(run(scripts[i], true), "a|b|");
     assert_string_equal(run("a (\n-- up\n1,\n-- down\n2); b", true), "a (\n-- up\n1,\n-- down\n2)|b|");
+}
+
+TEST(runs_a_script_that_is_only_a_reversal)
+{
+    static const char *const scripts[] = {
+        "-- Down\na; b",
+        "-- Revert\nBEGIN; a; b; COMMIT",
+        "-- Undo 2\na;\n-- Undo 1\nb",
+        "-- Rollback\n-- Reverses:\n-- 001_up\na; b",
+        "-- Down migration for users\na;\n-- Rollback\nb",
+    };
+
+    for (size_t i = 0; i < sizeof scripts / sizeof *scripts; i++)
+        assert_string_equal(run(scripts[i], true), "a|b|");
+    assert_string_equal(run("SET a = 1;\n-- Down\nb", true), "SET a = 1|b|");
 }
 
 TEST(runs_the_up_part_if_both_marks_are_inexact)
@@ -279,6 +300,32 @@ TEST(expects_rows_from_returning)
     assert_false(s.may_return_rows);
 }
 
+TEST(notes_what_a_statement_does_with_the_path)
+{
+    static const struct {
+        const char *script;
+        enum migration_path path;
+    } cases[] = {
+        {"TABLE t", MIGRATION_PATH_USED},
+        {"SELECT set_config('search_path', current_setting('search_path'), true)", MIGRATION_PATH_USED},
+        {"SET lock_timeout = 1", MIGRATION_PATH_UNUSED},
+        {"SET search_path FROM CURRENT", MIGRATION_PATH_UNUSED},
+        {"BEGIN READ ONLY; END", MIGRATION_PATH_UNUSED},
+        {"set local search_path to a, b", MIGRATION_PATH_SET},
+        {"SET SCHEMA 'a'", MIGRATION_PATH_SET},
+        {"SELECT pg_catalog.set_config('search_path', '', false)", MIGRATION_PATH_SET},
+        {"SET search_path = DEFAULT", MIGRATION_PATH_RESET},
+        {"RESET ALL", MIGRATION_PATH_RESET},
+    };
+
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct migration_statement s;
+
+        (void)read_first(cases[i].script, &s);
+        assert_int_equal(s.path, cases[i].path);
+    }
+}
+
 TEST(counts_lines_from_the_options_of_a_begin)
 {
     struct migration_statement s;
@@ -301,46 +348,6 @@ TEST(notes_where_goose_would_insert_variables)
 
     assert_int_equal(read_first("-- +goose Up\n-- +goose ENVSUB ON\na", &s).variables_line, 2);
     assert_int_equal(read_first("-- +goose Up\na", &s).variables_line, 0);
-}
-
-TEST(notes_a_sentence_that_resembles_a_down_mark_between_statements)
-{
-    struct migration_statement s;
-    struct migration m = read_first("-- Down migration of 7\na;\n-- Down migration is missing\nb", &s);
-
-    assert_int_equal(m.parts.ignored_down_line, 0);
-    assert_int_equal(migration_next(&m, &s, NULL), TX_OK);
-    assert_int_equal(m.parts.ignored_down_line, 3);
-}
-
-TEST(warns_of_a_heading_that_may_begin_a_reversal)
-{
-    static const struct {
-        const char *script;
-        unsigned line;
-    } cases[] = {
-        {"-- Forward\na;\n-- Revert\nb", 3},
-        {"-- forward migration\na;\n-- Down\nb", 3},
-        {"-- Up\na;\n-- == UNDO 2 ==\nb", 3},
-        {"-- Up\na;\n-- end of the work\n-- down.\nb", 4},
-        {"-- migrate:up\na;\n-- migrate:downgrade\nb", 3},
-        {"-- Author: me\n-- up.\na;\n-- down.\nb", 4},
-        {"-- Up\na;\n-- Rollback:\n-- DROP TABLE t;\nb", 3},
-        {"-- Up\na; b;\n-- Undo", 0},
-        {"-- Up\na;\n-- Undo\n-- Forward\nb", 0},
-        {"a;\n-- Undo\nb", 0},
-        {"-- +goose Up\na; b;\n-- +goose Down\n-- Revert\nc", 0},
-    };
-
-    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        struct migration_statement s;
-        struct migration m = read_first(cases[i].script, &s);
-
-        assert_string_equal(run(cases[i].script, true), "a|b|");
-        while (s.piece.kind != PIECE_END)
-            assert_int_equal(migration_next(&m, &s, NULL), TX_OK);
-        assert_int_equal(m.parts.ignored_down_line, cases[i].line);
-    }
 }
 
 TEST(refuses_with_the_line)

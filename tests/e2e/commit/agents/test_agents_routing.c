@@ -117,7 +117,7 @@ TEST(test_the_second_agent_replaces_one_that_lost_its_database)
     tx_client_close(client);
     snprintf(folder, sizeof folder, "%s/points", world_dir(kit.world));
     kit_await_admin(&kit, WORLD_ARGS("restore-point", "point", "--dir", folder), 0, "point");
-    kit_await_admin(&kit, WORLD_ARGS("snapshot", "--", "true"), 0, "");
+    kit_await_admin(&kit, WORLD_ARGS("snapshot", "--", "true", "{snapshot}"), 0, "");
     kit_assert_sound(&kit);
 }
 

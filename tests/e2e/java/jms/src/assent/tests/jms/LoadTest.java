@@ -40,7 +40,8 @@ class LoadTest {
             for (int i = 0; i < 10; i++) {
                 trial.send(20);
                 Stage.eventually("a snapshot opens", () -> Stage.txadmin(
-                        "snapshot", "--without", "bank_m", "--", "echo", "read {resource}").contains("read bank_a"));
+                        "snapshot", "--without", "bank_m", "--", "echo", "read {resource} {snapshot}")
+                        .contains("read bank_a"));
             }
         });
     }
