@@ -13,8 +13,8 @@ enum {
     GROUP_LOST_MS = 5000,
 };
 
-/* A single coordinator that has lost its data directory begins a new group. The only sign may be that agents
- * and clients still refer to the old group. */
+/* An operator may have created a new group after the loss of the data. The only sign may be that agents and
+ * clients still refer to the old group. */
 static void warn_of_other_group(struct group *g)
 {
     struct leader_counters n;

@@ -203,7 +203,8 @@ TEST(test_the_timeouts_are_the_daemons_own)
                    0, "silence_timeout = 2s idle_timeout = 30s");
 }
 
-/* The operator has chosen both addresses before the first run. No variable names the coordinator. */
+/* The operator has chosen both addresses before the first run. That run only prints SQL, so the
+ * second creates the group. No variable names the coordinator. */
 TEST(test_a_node_with_chosen_addresses_waits_after_it_has_lost_its_disk)
 {
     assert_command(
@@ -212,8 +213,7 @@ TEST(test_a_node_with_chosen_addresses_waits_after_it_has_lost_its_disk)
         "printf '%s\\r\\n' \"listen = ipc://$PWD/c\" \"peer_listen = ipc://$PWD/p\" >lone/txcoordd.conf;"
         "lone() { txadmin setup --directory lone --agent-listen none \"$@\"; };"
         "lone --applications app --database \"a postgresql $A user=postgres\" --print-sql >/dev/null;"
-        "sed -i s/passfile.*/\\\"/ lone/txagentd.conf;"
-        "lone || :; txadmin key list | grep -q agent1; sed -i /^peer_listen/d lone/txcoordd.conf;"
+        "lone; txadmin status; sed -i /^peer_listen/d lone/txcoordd.conf;"
         "read pid <lone/txcoordd.pid; kill $pid; tail --pid=$pid -s 0.05 -f /dev/null; mv lone/data disk;"
         "lone && exit 9; test ! -e lone/data/meta; echo waits",
         0, "mount its disk or restore a backup\nwaits");
