@@ -432,5 +432,5 @@ TEST(test_the_operators_file_needs_no_witness_and_acts_once)
     }
     start_nodes();
     kit_await_admin(&kit, WORLD_ARGS("doctor"), DONE,
-                    "off in bank_a (the agent finds no table assent.witness) and 1");
+                    "missing in bank_a (the agent finds no table assent.witness) and 1");
 }
