@@ -299,6 +299,6 @@ int admin_confirm_restore(struct admin_request *rq, struct tx_error *e)
 int admin_confirm_restart(struct admin_request *rq, struct tx_error *e)
 {
     (void)e;
-    leader_trust_log(rq->with->leader);
+    leader_trust_from(rq->with->leader, TRUST_ALL);
     return TX_OK;
 }

@@ -137,8 +137,8 @@ struct stale {
     uint64_t left;          /* transactions that only an operator can decide, of any age */
     uint64_t n_returned;    /* committed transactions with a branch that was given up and has returned */
     uint64_t n_foreign;     /* transactions of sessions that this log never issued */
-    uint64_t n_unwitnessed; /* transactions that wait for the count of `awaited_witness` */
-    const char *awaited_witness;
+    uint64_t n_unwitnessed; /* transactions whose rollback waits, for the reason `doubt` */
+    const char *doubt;
     uint64_t n_unconfirmed; /* transactions that wait for confirm-restore */
     uint64_t n_in_doubt;    /* transactions with a branch in doubt, of any age */
 };
@@ -156,9 +156,9 @@ static bool count_stale(void *arg, const struct leader_transaction *t)
     }
     s->n_in_doubt += is_in_doubt;
     s->n_unconfirmed += t->awaits_confirmation;
-    if (t->awaited_witness != NULL) {
+    if (t->doubt != NULL) {
         s->n_unwitnessed++;
-        s->awaited_witness = t->awaited_witness;
+        s->doubt = t->doubt;
     }
     if (t->left_to_operator && t->lacking_resource == NULL) {
         s->n_returned += t->verdict == VERDICT_COMMIT;
@@ -203,12 +203,9 @@ static void check_transactions(struct admin_request *rq, cJSON *findings)
                             &(struct leader_filter){.skips_finished = true}, count_stale, &s);
     check_restore(rq, s.n_unconfirmed, findings);
     if (s.n_unwitnessed > 0)
-        finding_add(findings, "error", "restart",
-                    "bring that database and its agent back. If no coordinator has started from an image or a "
-                    "copy of its data, txadmin confirm-restart ends the wait",
-                    "the whole group has restarted, and cannot read the witness count in %s, so these "
-                    "transactions are not rolled back: %" PRIu64,
-                    s.awaited_witness, s.n_unwitnessed);
+        finding_add(findings, "error", "restart", s.doubt,
+                    "a later log may have committed them, so these transactions are not rolled back: %" PRIu64,
+                    s.n_unwitnessed);
     if (s.left > 0)
         finding_add(
             findings, "error", "left by a restore",

@@ -7,6 +7,7 @@
 #include "coordinator/admin/commands.h"
 #include "coordinator/leader/agents/open_branches.h"
 #include "coordinator/leader/deadlock/deadlock.h"
+#include "coordinator/leader/recovery/recovery.h"
 #include "coordinator/leader/recovery/silence.h"
 
 /* Transactions as JSON */
@@ -213,6 +214,9 @@ static int nothing_known(struct admin_request *rq, const struct txid *id, struct
             "nothing is known of it yet: it asked for no commit, but may have a branch that no agent "
             "can see: %s",
             unseen);
+    if (status == STATUS_ABORT && recovery_explain_doubt(ld, id) != NULL)
+        return err_set(e, TX_ENOTFOUND, "its session has ended, but its outcome is not known yet, because %s",
+                       recovery_explain_doubt(ld, id));
     if (status == STATUS_FORGOTTEN && ledger_session_lost(l, id->session))
         status = STATUS_LOST;
     if (rq->with->history != NULL && (status == STATUS_ABORT || status == STATUS_FORGOTTEN))

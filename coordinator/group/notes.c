@@ -26,7 +26,7 @@ enum group_note {
         6, /* the sender's struct group_tls (u8, u64, 2 strings); precedes its greetings, if it has a key */
     NOTE_BACKUP = 7,  /* the sender's struct group_backup (u64, string); precedes each greeting, if it is on */
     NOTE_HISTORY = 8, /* a message of history/copy.c */
-    NOTE_CURRENT = 9, /* the sender knows that its log is no old image; follows each greeting */
+    NOTE_TRUST = 9,   /* the sender's leader_get_trusted_from() (u64); follows each greeting */
 };
 
 /* Receiving */
@@ -90,6 +90,14 @@ static void take_backup_note(struct group_node *n, struct cur *c)
     n->backup_greetings = GROUP_BACKUP_GREETINGS;
 }
 
+static void take_trust_note(struct group *g, struct cur *c)
+{
+    uint64_t session = cur_u64(c);
+
+    if (cur_done(c))
+        leader_trust_from(g->leader, session);
+}
+
 static void log_handover(const struct group *g, uint64_t to, enum handover_bid_kind kind,
                          const struct reach_tally *t)
 {
@@ -147,8 +155,8 @@ bool notes_take(void *ctx, uint64_t from, const uint8_t *key, const void *data, 
         take_bid(g, n, &c);
     if (note == NOTE_HISTORY && g->options.take_history != NULL)
         g->options.take_history(from, c.p, (size_t)(c.end - c.p));
-    if (note == NOTE_CURRENT)
-        leader_trust_log(g->leader);
+    if (note == NOTE_TRUST)
+        take_trust_note(g, &c);
     g->is_restore_pending = g->is_restore_pending || note == NOTE_PENDING_RESTORE;
     /* Do not count a copy as heard, or the messages for its original would go to the copy's address. */
     if (note == NOTE_COPY || key == NULL)
@@ -243,9 +251,9 @@ void notes_send_log_state(struct group *g)
     bool is_old = leader_check_old_image(g->leader, NULL) != TX_OK;
     struct buf out;
 
-    if (!is_old && !leader_is_log_current(g->leader))
-        return;
-    note_begin(g, &out, is_old ? NOTE_PENDING_RESTORE : NOTE_CURRENT);
+    note_begin(g, &out, is_old ? NOTE_PENDING_RESTORE : NOTE_TRUST);
+    if (!is_old)
+        buf_put_u64(&out, leader_get_trusted_from(g->leader));
     note_end(g, &out);
 }
 

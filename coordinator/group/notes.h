@@ -17,7 +17,7 @@ void notes_send_tls(struct group *g, const struct group_tls *own);
 /* Call this before each round of greetings, because a node forgets its content otherwise. */
 void notes_send_backup(struct group *g);
 /* Keeps the followers from refusing their files "old-image" while the restore waits for another node, or
- * tells the others that the log is current (recovery/restart.h). */
+ * passes on which sessions this node trusts (recovery/restart.h). */
 void notes_send_log_state(struct group *g);
 /* Sends a follower's bid to the leader alone; see handover.h. */
 void notes_send_bid(struct group *g, const struct replog_status *log);

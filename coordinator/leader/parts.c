@@ -79,6 +79,7 @@ static const struct leader_hooks hooks = {
     .note_commit = lineage_note_commit,
     .note_abort = lineage_note_abort,
     .delaying_end = lineage_delaying_end,
+    .explain_doubt = recovery_explain_doubt,
     .note_finished = recovery_note_finished,
     .find_awaited = recovery_awaited,
     .find_label = recovery_label,

@@ -78,8 +78,8 @@ void sim_old_image_hear_leader(struct leader *ld)
 {
     struct proc *leader = world_leader();
 
-    if (leader != NULL && leader_is_log_current(node_leader(leader)))
-        leader_trust_log(ld);
+    if (leader != NULL)
+        leader_trust_from(ld, leader_get_trusted_from(node_leader(leader)));
 }
 
 void sim_old_image_check_alarm(void *ctx, const char *resource)
@@ -148,7 +148,7 @@ void sim_old_image_witness(struct rm *rm, const struct witness_count *given, rm_
 
 __typeof__(witness_answer_read) __real_witness_answer_read, __wrap_witness_answer_read;
 __typeof__(witness_is_awaited) __real_witness_is_awaited, __wrap_witness_is_awaited;
-__typeof__(restart_find_awaited) __real_restart_find_awaited, __wrap_restart_find_awaited;
+__typeof__(restart_explain_doubt) __real_restart_explain_doubt, __wrap_restart_explain_doubt;
 __typeof__(witness_next_count) __real_witness_next_count, __wrap_witness_next_count;
 __typeof__(witness_get_proof) __real_witness_get_proof, __wrap_witness_get_proof;
 __typeof__(position_get_count) __real_position_get_count, __wrap_position_get_count;
@@ -167,12 +167,12 @@ bool __wrap_witness_is_awaited(const struct leader *ld, const char *resource)
 }
 
 /* The two switches for a new leader's wait must also end this longer one. */
-const char *__wrap_restart_find_awaited(const struct leader *ld, const struct txid *id)
+const char *__wrap_restart_explain_doubt(const struct leader *ld, const struct txid *id)
 {
     return is_sabotaged(SABOTAGE_RESTART_TRUSTED) || is_sabotaged(SABOTAGE_COUNT_UNAWAITED) ||
                    is_sabotaged(SABOTAGE_VOTE_BEFORE_COUNT)
                ? NULL
-               : __real_restart_find_awaited(ld, id);
+               : __real_restart_explain_doubt(ld, id);
 }
 
 uint64_t __wrap_witness_next_count(const struct leader *ld, const char *resource)

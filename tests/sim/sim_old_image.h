@@ -7,7 +7,7 @@
 struct leader;
 struct replog;
 
-/* Stands for the leader's note that the log is current. Call it when the node applies an entry. */
+/* Stands for the leader's note on the sessions that it trusts. Call it when the node applies an entry. */
 void sim_old_image_hear_leader(struct leader *ld);
 /* Call it where txcoordd calls leader_set_log(). */
 void sim_old_image_note_role(struct leader *ld, const struct replog *log, bool is_leading);

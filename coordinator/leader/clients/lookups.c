@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "coordinator/leader/recovery/restart.h"
+#include "coordinator/leader/recovery/recovery.h"
 #include "coordinator/leader/recovery/restore_xid.h"
 
 enum {
@@ -34,7 +34,7 @@ static void answer_outcome(struct leader *ld, const struct reply_to *to, const s
     struct wire_message answer = {.type = WIRE_OUTCOME_IS};
     enum ledger_status status = ledger_outcome(ld->ledger, id);
 
-    if (status == STATUS_ABORT && restart_find_awaited(ld, id) != NULL)
+    if (status == STATUS_ABORT && recovery_explain_doubt(ld, id) != NULL)
         status = STATUS_OPEN;
     if (status == STATUS_FORGOTTEN && restore_xid_has_aborted(ld, id))
         status = STATUS_ABORT;
@@ -105,7 +105,7 @@ bool lookups_answer_if_final(struct leader *ld, const struct reply_to *from, con
 {
     enum ledger_status status = ledger_outcome(ld->ledger, &m->id);
 
-    if (status != STATUS_COMMIT && (status != STATUS_ABORT || restart_find_awaited(ld, &m->id) != NULL))
+    if (status != STATUS_COMMIT && (status != STATUS_ABORT || recovery_explain_doubt(ld, &m->id) != NULL))
         return false;
     answer_outcome(ld, from, &m->id);
     return true;

@@ -51,6 +51,7 @@ struct leader_hooks {
     void (*note_abort)(struct leader *ld, struct leader_txn *t);
     const char *(*delaying_end)(const struct leader *ld, const struct leader_txn *t);
     /* recovery/recovery.h */
+    const char *(*explain_doubt)(const struct leader *ld, const struct txid *id);
     void (*note_finished)(struct leader *ld, const struct leader_txn *t, const struct commit_branch *b);
     const char *(*find_awaited)(const struct leader *ld, const struct txid *id, const struct commit_fsm *listed,
                                 enum commit_order order);

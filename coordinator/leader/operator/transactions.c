@@ -75,6 +75,8 @@ static int may_resolve(const struct leader *ld, const struct txid *id, enum verd
 {
     const struct decision *decision = ledger_decision(ld->ledger, id->session, id->sequence);
     enum ledger_status status = ledger_branch_status(ld->ledger, id);
+    const struct leader_txn *t = transactions_find(ld, id->session, id->sequence);
+    const char *doubt = recovery_explain_doubt(ld, id);
     struct unprepared_view open = {0};
     bool has_open = status != STATUS_ABORT && find_open_branch(ld, id, &open);
 
@@ -85,7 +87,9 @@ static int may_resolve(const struct leader *ld, const struct txid *id, enum verd
     if (decision != NULL && status != STATUS_LOST)
         return err_set(e, TX_EREFUSED, "it is decided already: %s, by the %s", verdict_name(decision->verdict),
                        origin_name(decision->origin));
-    if (transactions_find(ld, id->session, id->sequence) != NULL)
+    if (doubt != NULL && (t != NULL ? t->is_abort_doubted : status == STATUS_ABORT))
+        return err_set(e, TX_EREFUSED, "it cannot be decided yet, because %s", doubt);
+    if (t != NULL)
         return err_set(e, TX_EREFUSED, "its client has asked for the commit, and it is being decided");
     if (sessions_ending(ld, id->session))
         return err_set(e, TX_EREFUSED, "its session is ending, which will abort it");

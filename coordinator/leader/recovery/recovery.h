@@ -33,6 +33,9 @@ extern const struct leader_part recovery_part;
 /* Handles a report that a branch is prepared. If there is a decision, hands it out. If there is none and the
  * branch is too old, proposes ABORT. If the transaction is staged, the report counts as a vote. */
 void recovery_take_report(struct leader *ld, const struct known_agent *a, const struct wire_report *r);
+/* ◆ For a transaction whose abort would be presumed: returns why nobody may learn that outcome yet, with the
+ * remedy; NULL if they may. Another log may have committed it. */
+const char *recovery_explain_doubt(const struct leader *ld, const struct txid *id);
 /* ◆ Returns whether the leader's own ABORT must wait for the witness counts. A vote may be no, or missing, only
  * because a lost log has committed the branch. An error from the database proves that it has not. */
 bool recovery_delay_abort(struct leader *ld, struct leader_txn *t);

@@ -21,7 +21,7 @@ struct recovery_facts {
     bool is_in_broker;     /* no check can show that its server has all commits */
     bool is_omitted;       /* see decision_omits_branch() */
     bool is_client_silent; /* see silence_judge() */
-    /* This group was restored, and the group that it was copied from may own the branch  */
+    /* This group was restored, and the group that it was copied from may own the branch. */
     bool original_may_run;
     bool log_may_be_old; /* the transaction has no record, and a witness count is awaited */
 };

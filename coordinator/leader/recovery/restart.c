@@ -4,11 +4,12 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "coordinator/leader/core/state.h"
 #include "coordinator/leader/recovery/witness.h"
 
-/* A session that is older than this leader, and still sends heartbeats. */
+/* A session that is not trusted, and still sends heartbeats. */
 struct survivor {
     uint64_t session;
     uint32_t first_request; /* the number of its first heartbeat here */
@@ -17,10 +18,10 @@ struct survivor {
 };
 
 struct restart {
-    bool is_log_current;    /* lasts as long as the process */
-    uint64_t first_session; /* sessions from this number on were opened under this leader */
+    bool has_trust;        /* like `trusted_from`, it lasts as long as the process */
+    uint64_t trusted_from; /* only with `has_trust` */
     struct survivor *survivors;
-    char awaited[NAME_LIMIT + 1]; /* the result of find_unseen() at the last tick; "": none */
+    char doubt[TEXT_LIMIT + 1]; /* names the count that was awaited at the last tick; "": none was */
 };
 
 struct unseen_search {
@@ -54,27 +55,40 @@ static struct survivor *survivor_find(const struct restart *r, uint64_t session)
     return s;
 }
 
-static bool began_later(const struct restart *r, const struct txid *id)
+uint64_t leader_get_trusted_from(const struct leader *ld)
 {
-    const struct survivor *s = survivor_find(r, id->session);
+    return ld->restart->has_trust ? ld->restart->trusted_from : UINT64_MAX;
+}
 
-    return id->session >= r->first_session ||
+void leader_trust_from(struct leader *ld, uint64_t session)
+{
+    ld->restart->trusted_from = MIN(leader_get_trusted_from(ld), session);
+    ld->restart->has_trust = true;
+}
+
+static bool began_later(const struct leader *ld, const struct txid *id)
+{
+    const struct survivor *s = survivor_find(ld->restart, id->session);
+
+    return id->session >= leader_get_trusted_from(ld) ||
            (s != NULL && s->later_from != 0 && id->sequence >= s->later_from);
 }
 
-const char *restart_find_awaited(const struct leader *ld, const struct txid *id)
+const char *restart_explain_doubt(const struct leader *ld, const struct txid *id)
 {
-    const struct restart *r = ld->restart;
     const struct decision *d;
 
-    if (r->is_log_current || id->sequence == TXID_TRIAL || ledger_session_lost(ld->ledger, id->session))
+    if ((began_later(ld, id) && !witness_is_log_old(ld)) || id->sequence == TXID_TRIAL ||
+        ledger_session_lost(ld->ledger, id->session))
         return NULL;
     d = ledger_decision(ld->ledger, id->session, id->sequence);
     if (d != NULL && d->verdict != VERDICT_STAGED)
         return NULL;
+    if (witness_is_log_old(ld))
+        return "the group has started from an old image, and cannot log that yet; see txadmin doctor";
     if (!ld->leading)
-        return find_unseen(ld);
-    return *r->awaited == '\0' || began_later(r, id) ? NULL : r->awaited;
+        return "this node has restarted, so only the leader can presume an abort";
+    return *ld->restart->doubt != '\0' ? ld->restart->doubt : NULL;
 }
 
 /* ◆ Skips the session's first heartbeat, because the client may have built it before the restart. */
@@ -83,7 +97,7 @@ void restart_note_heartbeat(struct leader *ld, const struct reply_to *from, cons
     struct restart *r = ld->restart;
     struct survivor *s;
 
-    if (r->is_log_current || m->session >= r->first_session || m->next_sequence == 0)
+    if (m->session >= leader_get_trusted_from(ld) || m->next_sequence == 0)
         return;
     s = survivor_find(r, m->session);
     if (s == NULL) {
@@ -96,16 +110,6 @@ void restart_note_heartbeat(struct leader *ld, const struct reply_to *from, cons
     }
 }
 
-bool leader_is_log_current(const struct leader *ld)
-{
-    return ld->restart->is_log_current;
-}
-
-void leader_trust_log(struct leader *ld)
-{
-    ld->restart->is_log_current = true;
-}
-
 /* The part of the leader */
 
 /* ◆ Keeps the doubt while the log is known to be old, because the next leader would not know that. */
@@ -114,11 +118,17 @@ static void restart_tick(struct leader *ld)
     struct restart *r = ld->restart;
     const char *unseen;
 
-    if (r->is_log_current)
+    if (leader_get_trusted_from(ld) == TRUST_ALL)
         return;
     unseen = find_unseen(ld);
-    snprintf(r->awaited, sizeof r->awaited, "%s", unseen != NULL ? unseen : "");
-    r->is_log_current = unseen == NULL && !witness_is_awaited(ld, NULL);
+    *r->doubt = '\0';
+    if (unseen != NULL)
+        snprintf(r->doubt, sizeof r->doubt,
+                 "the whole group has restarted, and waits until the witness count in %s shows that its log is "
+                 "no old image. Bring that database and its agent back, or see txadmin confirm-restart --help",
+                 unseen);
+    else if (!witness_is_awaited(ld, NULL))
+        leader_trust_from(ld, TRUST_ALL);
 }
 
 static void restart_begin(struct leader *ld)
@@ -126,7 +136,7 @@ static void restart_begin(struct leader *ld)
     struct ledger_counts counts;
 
     ledger_count(ld->ledger, &counts);
-    ld->restart->first_session = counts.next_session;
+    leader_trust_from(ld, counts.next_session);
     restart_tick(ld);
 }
 

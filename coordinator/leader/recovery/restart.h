@@ -4,9 +4,9 @@
  * lost log can have committed any transaction from before the restart, so none of those is presumed aborted
  * meanwhile.
  *
- * A process starts in doubt. The doubt ends for good when the node has seen all counts as the leader, when it
- * hears from a node without doubt, or when an operator says so. So neither a failover nor a rolling restart
- * brings it back. */
+ * A process starts by doubting every session. A leader trusts the sessions that it opens, and all once it has
+ * seen every count, or an operator says so. The nodes pass this on, so neither a failover nor a rolling restart
+ * brings a doubt back. */
 #ifndef ASSENT_LEADER_RECOVERY_RESTART_H
 #define ASSENT_LEADER_RECOVERY_RESTART_H
 
@@ -14,17 +14,20 @@
 
 extern const struct leader_part restart_part;
 
-/* ◆ Returns a resource whose count must be seen before the transaction may be presumed aborted, or NULL, as
- * for any decided transaction. A follower cannot tell which transactions began after the restart. */
-const char *restart_find_awaited(const struct leader *ld, const struct txid *id);
+/* ◆ Returns why the transaction may not be presumed aborted yet, with the remedy. Returns NULL if it may, or is
+ * decided. The text is valid until the next tick. */
+const char *restart_explain_doubt(const struct leader *ld, const struct txid *id);
 /* Learns from a heartbeat of an open session which of its transactions began after the restart. */
 void restart_note_heartbeat(struct leader *ld, const struct reply_to *from, const struct wire_heartbeat *m);
 
 /* For the server and operators */
 
-/* Returns whether this node knows that its log is no old image. */
-bool leader_is_log_current(const struct leader *ld);
-/* Ends the doubt, on the word of another node or of an operator. */
-void leader_trust_log(struct leader *ld);
+enum { TRUST_ALL = 0 };
+
+/* Returns the lowest session that no lost log can have had: TRUST_ALL without a doubt, and UINT64_MAX at first.
+ */
+uint64_t leader_get_trusted_from(const struct leader *ld);
+/* Trusts the sessions from this number on, on the word of another node or of an operator. */
+void leader_trust_from(struct leader *ld, uint64_t session);
 
 #endif

@@ -75,8 +75,14 @@ void answers_send(struct leader *ld, const struct txid *id, const struct leader_
     struct wire_message m = {.type = WIRE_DECIDED};
     char text[TEXT_LIMIT + 1];
     uint8_t calls[CALL_LIMIT / 8];
+    const char *doubt;
 
     m.decided.verdict = (uint8_t)final_verdict(decision, t);
+    doubt = m.decided.verdict == VERDICT_ABORT ? ld->hooks->explain_doubt(ld, id) : NULL;
+    if (doubt != NULL) {
+        leader_reply_error(ld, to, TX_EUNKNOWN, "%s", doubt);
+        return;
+    }
     m.decided.completed = t == NULL || commit_fsm_completed(&t->commit);
     m.decided.report_at_once =
         ld->hooks->hurries_clients(ld) || (t != NULL && commit_fsm_awaits_client(&t->commit));

@@ -11,7 +11,6 @@
 #include "coordinator/leader/core/routes.h"
 #include "coordinator/leader/recovery/lineage.h"
 #include "coordinator/leader/recovery/recovery.h"
-#include "coordinator/leader/recovery/restart.h"
 #include "coordinator/leader/recovery/silence.h"
 #include "coordinator/leader/txn/branch_tasks.h"
 #include "coordinator/leader/txn/suspects.h"
@@ -435,23 +434,6 @@ static void next_returned(struct view *v, const char *resource)
         resource, id);
 }
 
-/* Returns the resource whose witness count keeps the transaction from being rolled back, or NULL. */
-static const char *find_awaited_witness(const struct view *v)
-{
-    bool may_abort = v->txn != NULL ? v->txn->is_abort_doubted : recovery_branches_of(v->ld, &v->t.id) != NULL;
-
-    return may_abort && !v->t.left_to_operator ? restart_find_awaited(v->ld, &v->t.id) : NULL;
-}
-
-static void next_after_restart(struct view *v)
-{
-    say(v,
-        "the whole group has restarted, so it is not rolled back until the witness count in %s shows that the "
-        "log "
-        "is no old image. Bring that database and its agent back, or see txadmin confirm-restart --help",
-        v->t.awaited_witness);
-}
-
 void view_next(struct view *v)
 {
     enum commit_state state = v->txn != NULL ? v->txn->commit.state : COMMIT_NEW;
@@ -459,11 +441,10 @@ void view_next(struct view *v)
     const char *broker = recovery_find_unprovable(v->ld, &v->t.id);
 
     v->next[0] = '\0';
-    v->t.awaited_witness = find_awaited_witness(v);
     if (v->t.state == VIEW_TXN_OPEN)
         next_open(v);
-    else if (v->t.awaited_witness != NULL)
-        next_after_restart(v);
+    else if (v->t.doubt != NULL)
+        say(v, "it is not rolled back yet, because %s", v->t.doubt);
     else if (returned != NULL)
         next_returned(v, returned);
     else if (broker != NULL)

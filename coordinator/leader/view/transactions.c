@@ -10,6 +10,7 @@
 #include "coordinator/leader/core/resources.h"
 #include "coordinator/leader/deadlock/deadlock.h"
 #include "coordinator/leader/recovery/recovery.h"
+#include "coordinator/leader/recovery/restart.h"
 #include "coordinator/leader/txn/decision_notes.h"
 #include "coordinator/leader/txn/suspects.h"
 #include "coordinator/leader/txn/transactions.h"
@@ -355,6 +356,25 @@ static void set_forgotten(struct view *v)
     }
 }
 
+/* Shows a transaction as in doubt if its rollback waits after a restart. */
+static void set_doubted(struct view *v)
+{
+    bool may_abort = v->txn != NULL ? v->txn->is_abort_doubted : recovery_branches_of(v->ld, &v->t.id) != NULL;
+
+    v->t.doubt = may_abort && !v->t.left_to_operator && v->t.origin != ORIGIN_OPERATOR
+                     ? restart_explain_doubt(v->ld, &v->t.id)
+                     : NULL;
+    if (v->t.doubt == NULL || v->txn != NULL)
+        return;
+    v->t.state = VIEW_TXN_IN_DOUBT;
+    v->t.verdict = VERDICT_NONE;
+    v->t.reason = NULL;
+    for (size_t i = 0; i < v->t.n_branches; i++) {
+        if (v->branches[i].state == VIEW_BRANCH_ROLLING_BACK)
+            v->branches[i].state = VIEW_BRANCH_PREPARED;
+    }
+}
+
 /* Shows the branches that were given up and have returned. The verdict stays COMMIT whatever the operator
  * chooses. */
 static void set_returned(struct view *v)
@@ -470,6 +490,7 @@ static bool view_make(struct view *v, const struct txid *id)
     v->t.label = txn_name_find(v->ld, id, v->label);
     v->t.left_to_operator = v->status == STATUS_LOST && v->txn == NULL;
     set_forgotten(v);
+    set_doubted(v);
     set_returned(v);
     if (is_open)
         set_open(v);

@@ -54,8 +54,7 @@ struct leader_transaction {
     /* Or else it is left to an operator because its record is dropped, and this resource's server lacks
      * commits. Otherwise NULL. */
     const char *lacking_resource;
-    /* The resource whose witness count must be seen before it is rolled back (restart.h); NULL: none. */
-    const char *awaited_witness;
+    const char *doubt;        /* why its rollback waits for witness counts (restart.h); NULL: it does not */
     bool awaits_confirmation; /* it is rolled back only after leader_confirm_restore() */
 };
 

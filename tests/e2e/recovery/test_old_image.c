@@ -214,7 +214,7 @@ TEST(test_a_branch_waits_for_the_count_of_another_database)
     start_nodes();
     kit_await_admin(&kit, WORLD_ARGS("show", id), 1, "its session has ended");
     world_process_start_ready(kit.agent[1], NULL);
-    kit_await_admin(&kit, WORLD_ARGS("show", id), DONE, "until the witness count in bank_a");
+    kit_await_admin(&kit, WORLD_ARGS("show", id), DONE, "the witness count in bank_a shows");
     world_sleep_ms(1500); /* outlasts a new leader's wait for the databases that are up */
     assert_int_equal(world_prepared_count(kit.bank[1]), 1);
     world_process_start_ready(kit.agent[0], NULL);

@@ -273,6 +273,18 @@ TEST(test_a_presumed_abort_waits_for_the_confirmation)
     kit_free(k);
 }
 
+TEST(test_a_client_of_a_point_is_told_of_no_abort_before_the_confirmation)
+{
+    struct leader_kit *k = kit_new(NULL);
+
+    restore_as(k, true);
+    (void)kit_expect_error(k, commit(k), TX_EUNKNOWN);
+    assert_int_equal(leader_confirm_restore(k->d, k->now, KIT_WALL + k->now, kit_on_done, k, NULL), TX_OK);
+    kit_turn(k);
+    (void)kit_expect_decided(k, commit(k), VERDICT_ABORT);
+    kit_free(k);
+}
+
 /* The inspection would end the original's database sessions, and take its commit for a missing branch. */
 TEST(test_a_staged_transaction_of_a_point_is_inspected_only_after_the_confirmation)
 {
