@@ -35,6 +35,7 @@ keys:
 
 coordinators:
   replicas: 3 # 1, 3 or 5
+  # Each node gets two such volumes, for its data and for its daily backups.
   storage: # Kubernetes does not let an upgrade change these
     size: 1Gi
     className: "" # default: the cluster's default class

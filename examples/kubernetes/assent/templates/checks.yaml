@@ -32,7 +32,7 @@
   {{- end -}}
 {{- end -}}
 
-{{- $reserved := list "advertise" "config" "coordinators" "data_dir" "http_listen" "http_tls_cert" "http_tls_key" "http_token_file" "identity" "insecure" "keys" "listen" "name" "node_id" "peer_advertise" "peer_listen" "restore" -}}
+{{- $reserved := list "advertise" "backup_dir" "config" "coordinators" "data_dir" "http_listen" "http_tls_cert" "http_tls_key" "http_token_file" "identity" "insecure" "keys" "listen" "name" "node_id" "peer_advertise" "peer_listen" "restore" -}}
 {{- range $part := list "coordinators" "agents" -}}
   {{- range $name, $value := (get $.Values $part).settings -}}
     {{- if has $name $reserved -}}

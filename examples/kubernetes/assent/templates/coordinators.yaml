@@ -1,12 +1,17 @@
 {{- $component := list . "coordinator" -}}
 {{- $host := include "assent.host" (list . "$(NODE_ID)") -}}
+{{- /* Kubernetes may hang on a pod that names one claim twice, so node 1 reads its own backups where they are. */ -}}
+{{- $restoresOwn := eq (toString .Values.restore.existingClaim) (print "backups-" (include "assent.fullname" .) "-coordinator-1") -}}
+{{- $mountsRestore := and (include "assent.isRestoring" .) (not $restoresOwn) -}}
+{{- /* A StatefulSet's claims cannot be changed. So a stopped release has none, and the next release may have others. */ -}}
+{{- if not .Values.stopped }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   {{- include "assent.metadata" $component | nindent 2 }}
 spec:
   serviceName: {{ include "assent.fullname" . }}-coordinator
-  replicas: {{ if .Values.stopped }}0{{ else }}{{ include "assent.nodeCount" . }}{{ end }}
+  replicas: {{ include "assent.nodeCount" . }}
   ordinals: {start: 1}
   # No pod is ready without a majority, so none may wait for another. This also lets an upgrade replace a broken pod.
   podManagementPolicy: Parallel
@@ -31,6 +36,7 @@ spec:
             - --identity=/etc/assent/node$(NODE_ID).key
             - --keys=/etc/assent/keys
             - --data_dir=/var/lib/assent/data
+            - --backup_dir=/var/backups/assent
             - --listen=tcp://*:7401
             - --advertise=tcp://{{ $host }}:7401
             - --peer_listen=tcp://*:7402
@@ -38,7 +44,7 @@ spec:
             - --tls={{ include "assent.tls" . }}
             {{- include "assent.httpFlags" (list . 7480) | nindent 12 }}
             {{- if include "assent.isRestoring" . }}
-            - {{ include "assent.argument" (print "--restore=/restore/" .Values.restore.file) }}
+            - {{ include "assent.argument" (print "--restore=" ($restoresOwn | ternary "/var/backups/assent/" "/restore/") .Values.restore.file) }}
             {{- end }}
             {{- include "assent.flags" .Values.coordinators.settings | trim | nindent 12 }}
           env:
@@ -61,8 +67,9 @@ spec:
             {{- toYaml .Values.coordinators.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/assent}
+            - {name: backups, mountPath: /var/backups/assent}
             - {name: keys, mountPath: /etc/assent, readOnly: true}
-            {{- if include "assent.isRestoring" . }}
+            {{- if $mountsRestore }}
             - {name: restore, mountPath: /restore, readOnly: true}
             {{- end }}
       volumes:
@@ -82,24 +89,31 @@ spec:
             secretName: {{ quote . }}
             defaultMode: 288
         {{- end }}
-        {{- with .Values.restore.existingClaim }}
+        {{- if and $mountsRestore .Values.restore.existingClaim }}
         - name: restore
           persistentVolumeClaim:
-            claimName: {{ quote . }}
+            claimName: {{ quote .Values.restore.existingClaim }}
         {{- end }}
+  # The backups have their own claim, which stays when a restore deletes the data.
   volumeClaimTemplates:
+    {{- range $name := list "data" "backups" }}
     - apiVersion: v1
       kind: PersistentVolumeClaim
       metadata:
-        name: data
+        name: {{ $name }}
+        {{- if eq $name "backups" }}
+        labels: {assent/volume: backups}
+        {{- end }}
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with .Values.coordinators.storage.className }}
+        {{- with $.Values.coordinators.storage.className }}
         storageClassName: {{ quote . }}
         {{- end }}
         resources:
           requests:
-            storage: {{ .Values.coordinators.storage.size }}
+            storage: {{ $.Values.coordinators.storage.size }}
+    {{- end }}
+{{- end }}
 ---
 apiVersion: v1
 kind: Service

@@ -136,7 +136,7 @@ def test_pods_are_restricted(values):
         for c in pod["containers"]:
             assert c["securityContext"] == {"allowPrivilegeEscalation": False, "readOnlyRootFilesystem": True,
                                             "capabilities": {"drop": ["ALL"]}}
-            assert {m["name"] for m in c["volumeMounts"]} - {"data"} == {v["name"] for v in pod["volumes"]}
+            assert {m["name"] for m in c["volumeMounts"]} - {"data", "backups"} == {v["name"] for v in pod["volumes"]}
 
 
 def test_chart_makes_no_secret_and_nothing_random():
@@ -418,6 +418,34 @@ def test_a_restore_runs_one_coordinator_and_restarts_no_agent():
     assert one(rendered, "Deployment") == one(render(BASIC), "Deployment")
 
 
+def test_the_manuals_restore_deletes_the_data_but_not_the_backups() -> None:
+    rendered = render(BASIC)
+    coordinators, txcoordd = one(rendered, "StatefulSet"), container(rendered, "StatefulSet")
+    (directory,) = (arg.partition("=")[2] for arg in txcoordd["args"] if arg.startswith("--backup_dir="))
+    (volume,) = (mount["name"] for mount in txcoordd["volumeMounts"] if mount["mountPath"] == directory)
+    restore = (CHART.parents[2] / "docs/operations/kubernetes.md").read_text().partition("\n## Restore\n")[2]
+    terms = restore.partition("kubectl delete pvc -l ")[2].split()[0].strip("'").split(",")
+
+    def is_deleted(template: dict) -> bool:
+        labels = coordinators["spec"]["selector"]["matchLabels"] | template["metadata"].get("labels", {})
+        pairs = {f"{key}={value}" for key, value in labels.items()}
+        return all(term.replace("!=", "=") not in pairs if "!=" in term else term in pairs for term in terms)
+    claims = coordinators["spec"]["volumeClaimTemplates"]
+    assert {claim["metadata"]["name"]: is_deleted(claim) for claim in claims} == {"data": True, volume: False}
+
+
+@pytest.mark.parametrize("number, path, volumes", [
+    (1, "/var/backups/assent", ["keys"]),
+    (2, "/restore", ["keys", "restore"]),
+])
+def test_a_restore_from_a_daily_backup_names_no_claim_twice(number: int, path: str, volumes: list[str]) -> None:
+    rendered = render({**BASIC, "restore": {"existingClaim": f"backups-assent-coordinator-{number}"}})
+    txcoordd = container(rendered, "StatefulSet")
+    assert f"--restore={path}/assent.backup" in txcoordd["args"]
+    assert [volume["name"] for volume in pod_of(one(rendered, "StatefulSet"))["spec"]["volumes"]] == volumes
+    assert [mount["name"] for mount in txcoordd["volumeMounts"]] == ["data", "backups", *volumes]
+
+
 # Checks that look at the cluster
 
 CREATED = {"jobs/assent-create": {"status": {"succeeded": 1}}}
@@ -479,8 +507,8 @@ def test_all_daemons_of_another_release_stop_before_any_starts(component):
     output = refusal(template_in_cluster(BASIC, old_pod(component), "--is-upgrade"))
     assert "The pod old runs Assent 0.12.0" in output and "stopped=true" in output
     stopped = objects(template_in_cluster({**BASIC, "stopped": True}, old_pod(component), "--is-upgrade"))
-    assert [one(stopped, kind)["spec"]["replicas"] for kind in ("StatefulSet", "Deployment")] == [0, 0]
-    assert "Job" not in {o["kind"] for o in stopped}
+    assert one(stopped, "Deployment")["spec"]["replicas"] == 0
+    assert not {"Job", "StatefulSet"} & {o["kind"] for o in stopped}
     assert one(stopped, "ConfigMap") == one(render(BASIC), "ConfigMap")
 
 

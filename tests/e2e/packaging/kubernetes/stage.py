@@ -15,7 +15,7 @@ RELEASE = "app.kubernetes.io/instance=assent"
 COORDINATORS, AGENTS, FORM = (f"{RELEASE},app.kubernetes.io/component={name}"
                               for name in ("coordinator", "agent", "form"))
 DAEMONS = f"{RELEASE},app.kubernetes.io/component in (coordinator,agent)"
-SPARE_VOLUMES = 30
+SPARE_VOLUMES = 50
 
 
 def txadmin(*arguments, node=1):
