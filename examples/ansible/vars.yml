@@ -47,8 +47,8 @@ _assent_wanted_record: |
   {% if assent_metrics_token is defined %}
   metrics {{ [
       assent_metrics_token,
-      '' if _assent_coordinator_settings.http_listen | default('') is match(_assent_unset) else '*:7480',
-      '' if _assent_agent_settings.http_listen | default('') is match(_assent_unset) else '*:7580',
+      '*:7480' if 'http_listen' in _assent_coordinator_settings else '',
+      '*:7580' if 'http_listen' in _assent_agent_settings else '',
       _assent_checksums[_assent_daemons[0].token_file] | default(''),
       _assent_checksums[_assent_daemons[1].token_file] | default(''),
   ] | map('string') | list | to_json | hash('sha256') }}
@@ -57,8 +57,7 @@ _assent_wanted_record: |
 _assent_files_mark: /etc/assent/.ansible-files-untested
 _assent_scripts_mark: /etc/assent/.ansible-scripts-due
 _assent_upgrade_mark: /etc/assent/.ansible-upgrading
-_assent_found_data_dir: >-
-  {{ _assent_coordinator_settings.data_dir | default('/var/lib/assent') | regex_search('/[^"#]*') | trim }}
+_assent_found_data_dir: "{{ _assent_coordinator_settings.data_dir | default('/var/lib/assent') }}"
 _assent_fetched_backup: "{{ assent_folders | expanduser }}/assent.backup"
 
 # The member that runs "setup --group", and writes the others' folders
@@ -92,8 +91,7 @@ _assent_to_unregister: >-
 _assent_to_drain: >-
   {{ _assent_to_unregister | reject('in', _assent_databases | dict2items | selectattr('value.drain', 'defined')
                                          | rejectattr('value.drain') | map(attribute='key') | list) | list }}
-_assent_served: >-
-  {{ _assent_agent_settings.serve | default('') | regex_replace('#.*', '') | regex_findall('[-._A-Za-z0-9]+') }}
+_assent_served: "{{ (_assent_agent_settings.serve | default('') | replace(',', ' ')).split() }}"
 # The absent databases that the group or this machine's agent still has
 _assent_to_remove: >-
   {{ (_assent_to_unregister + _assent_served
@@ -151,8 +149,6 @@ _assent_daemons:
   - { name: txcoordd, user: assent, http_port: 7480, token_file: /etc/assent/http.token }
   - { name: txagentd, user: assent-agent, http_port: 7580, token_file: /etc/assent/agent-http.token }
 _assent_settings_by_daemon: { txcoordd: "{{ _assent_coordinator_settings }}", txagentd: "{{ _assent_agent_settings }}" }
-# Matches an empty value in those settings
-_assent_unset: '("")?[ \t]*(#|$)'
 _assent_sql_kinds: [postgresql, mariadb, mysql]
 # For each kind of database: the programs of which setup needs one, and a package that has it
 _assent_clients:

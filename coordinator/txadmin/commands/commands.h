@@ -22,6 +22,7 @@ enum exit_status cmd_confirm_restart(const struct arguments *a);
 enum exit_status cmd_restore_point(const struct arguments *a);
 enum exit_status cmd_snapshot(const struct arguments *a);
 enum exit_status cmd_node(const struct arguments *a);
+enum exit_status cmd_settings(const struct arguments *a);
 enum exit_status cmd_keygen(const struct arguments *a);
 enum exit_status cmd_key(const struct arguments *a);
 enum exit_status cmd_locks(const struct arguments *a);

@@ -205,6 +205,10 @@ static const struct command commands[] = {
      "It refuses another COMMAND unless that mentions {snapshot} or ASSENT_SNAPSHOT.\n"
      "\n"
      "  txadmin snapshot -- pg_dump -U backup -Fc -f {resource}.dump"},
+    {"settings", "FILE", 1, 1, "", "print the values in a daemon's settings file", cmd_settings,
+     "Prints each setting that FILE gives a value, without quotes and comments. It hides no password, and\n"
+     "checks only the syntax. This command needs no coordinator. To check the values too, and to see the\n"
+     "defaults, run txcoordd --check or txagentd --check."},
     {"keygen", "FILE", 0, 1, "name role resources kubernetes ", "create a key pair", cmd_keygen,
      "Writes the secret key to FILE with mode 0600, and never overwrites a file. Prints the public key.\n"
      "With --name and --role it prints a whole line for a keys file. An agent's key also needs\n"

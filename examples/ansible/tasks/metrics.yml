@@ -32,8 +32,7 @@
     loop_var: _assent_item
     label: "{{ _assent_daemon.name }} {{ _assent_setting }}"
   when: >-
-    _assent_setting == 'http_token_file' or _assent_settings_by_daemon[_assent_daemon.name][_assent_setting]
-    | default('') is match(_assent_unset)
+    _assent_setting == 'http_token_file' or _assent_setting not in _assent_settings_by_daemon[_assent_daemon.name]
 
 - name: Restart the daemons
   ansible.builtin.systemd:

@@ -62,8 +62,8 @@
          + _assent_others | map(attribute='kind') | list + _assent_others | map(attribute='settings', default='') | list
          + _assent_present | map('extract', _assent_databases, 'kind') | list }}
   when:
-    - _assent_removed | map('string') | select('match', '"?redis') | list != []
-    - _assent_staying | map('string') | select('search', '^"?redis|/redis[.]pass') | list == []
+    - _assent_removed | map('string') | select('match', 'redis') | list != []
+    - _assent_staying | map('string') | select('search', '^redis|/redis[.]pass') | list == []
   register: _assent_deleted
 
 - name: Warn that the servers keep that password # noqa: no-handler (a handler cannot be part of a step)

@@ -4,6 +4,14 @@
 #                           inventory no longer has.
 #   _assent_may_fail         true: the caller checks _assent_setup_has_failed
 
+- name: Keep the agent's file, to undo the next step
+  ansible.builtin.slurp:
+    src: /etc/assent/txagentd.conf
+  register: _assent_agent_file
+  failed_when: false # setup creates a missing file
+  when: _assent_renewed | default([]) != []
+  no_log: true
+
 - name: Delete the databases' old lines
   ansible.builtin.lineinfile:
     path: /etc/assent/txagentd.conf
@@ -34,11 +42,15 @@
       ansible.builtin.lineinfile:
         path: /etc/assent/txagentd.conf
         regexp: "{{ _assent_database_line }}"
-        line: "resource.{{ _assent_item }} = {{ _assent_agent_settings['resource.' ~ _assent_item] }}"
+        line: "{{ _assent_old_lines | last }}"
+      vars:
+        _assent_old_lines: >-
+          {{ (_assent_agent_file.content | default('') | b64decode).splitlines()
+             | select('match', _assent_database_line) | list }}
       loop: "{{ _assent_renewed | default([]) }}"
       loop_control:
         loop_var: _assent_item
-      when: "'resource.' ~ _assent_item in _assent_agent_settings"
+      when: _assent_old_lines != []
       no_log: true
     - name: Report the failure of txadmin setup
       ansible.builtin.fail:

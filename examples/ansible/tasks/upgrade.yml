@@ -33,6 +33,10 @@
       {{ _assent_failures | join(' ') }}
   when: _assent_failures != []
 
+- name: Read the machine with the new release
+  ansible.builtin.include_tasks: read_machine.yml
+  when: _assent_may_change and _assent_needs_upgrade
+
 - name: Remind the operator of the applications
   ansible.builtin.include_tasks: warn.yml
   vars:
