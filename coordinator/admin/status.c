@@ -70,6 +70,9 @@ static void add_ledger(struct admin_request *rq)
     json_add_number(o, "resources", n.resources);
     json_add_number(o, "heuristic", n.heuristic);
     json_add_number(o, "suspect", suspects_count(leader_ledger(rq->with->leader)));
+    json_add_number(o, "generation", ledger_generation(leader_ledger(rq->with->leader)));
+    cJSON_AddBoolToObject(o, "restore_unconfirmed",
+                          ledger_awaits_confirmation(leader_ledger(rq->with->leader)));
 }
 
 static void add_counters(struct admin_request *rq)

@@ -29,7 +29,7 @@ struct restore {
 
 static int marker_path(char *out, size_t size, const char *data_dir, struct tx_error *e)
 {
-    if ((size_t)snprintf(out, size, "%s/restoring", data_dir) < size)
+    if ((size_t)snprintf(out, size, "%s/" RESTORE_MARKER_NAME, data_dir) < size)
         return TX_OK;
     return err_set(e, TX_EINVAL, "data_dir: the path is too long");
 }

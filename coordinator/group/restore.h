@@ -12,6 +12,8 @@
 #include "coordinator/ledger/backup.h"
 #include "coordinator/raft/replog.h"
 
+#define RESTORE_MARKER_NAME "restoring"
+
 struct restore;
 
 /* Looks for the marker file of an unfinished restore in this directory. TX_EREFUSED: there is one; the message

@@ -1,8 +1,9 @@
 /* txadmin: the operator's command line. This header declares its arguments and exit statuses.
  *
  * commands/main.c reads the arguments and runs a command from its table. setup/, group/ and dev/ create
- * nodes, exec/ runs a transaction, and commands/ has the others. This folder has what they share:
- * a command asks the coordinator (request.h) and prints the answer (output.h, table.h, list.h). */
+ * nodes, restore/ rebuilds a group, exec/ runs a transaction, and commands/ has the others. This folder has
+ * what they share: a command asks the coordinator (request.h) and prints the answer (output.h, table.h,
+ * list.h). */
 #ifndef ASSENT_TXADMIN_TXADMIN_H
 #define ASSENT_TXADMIN_TXADMIN_H
 
@@ -52,6 +53,11 @@ struct lock_options {
     unsigned lease_ms;                 /* 0 selects the default session timeout */
 };
 
+struct restore_options {
+    char *lost, *folder; /* as typed */
+    bool is_dry_run, only_finishes;
+};
+
 struct arguments {
     /* Options that every command accepts. */
     char *coordinators;
@@ -70,6 +76,7 @@ struct arguments {
     char *since, *until, *application, *label, *id; /* as typed */
     struct setup_options setup;
     struct lock_options lock;
+    struct restore_options restore;
     struct exec_plan *plan; /* the options of exec */
     bool salvage, env;
     char *http_listen;

@@ -17,7 +17,6 @@ enum exit_status cmd_sessions(const struct arguments *a);
 enum exit_status cmd_resolve(const struct arguments *a);
 enum exit_status cmd_forget(const struct arguments *a);
 enum exit_status cmd_backup(const struct arguments *a);
-enum exit_status cmd_confirm_restore(const struct arguments *a);
 enum exit_status cmd_confirm_restart(const struct arguments *a);
 enum exit_status cmd_restore_point(const struct arguments *a);
 enum exit_status cmd_snapshot(const struct arguments *a);

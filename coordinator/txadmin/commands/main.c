@@ -14,6 +14,7 @@
 #include "coordinator/txadmin/group/group.h"
 #include "coordinator/txadmin/group_env.h"
 #include "coordinator/txadmin/output.h"
+#include "coordinator/txadmin/restore/restore.h"
 #include "coordinator/txadmin/setup/setup.h"
 #include "libtx/libtx.h"
 #include "libtx/shared/db/kind.h"
@@ -174,10 +175,22 @@ static const struct command commands[] = {
      "Checks the coordinators and, through the agents, the settings of each resource.\n"
      "The exit status is 3 if there are errors, and 0 if there are only warnings."},
     {"backup", "FILE", 1, 1, "previous salvage ", "save the group's state to a file", cmd_backup,
-     "If all nodes lose their data, txcoordd --restore FILE rebuilds the group. Decisions made after\n"
-     "the backup are missing then, so read the manual's operations/backup.md before you restore.\n"
+     "If a majority of the nodes lose their data, txadmin restore rebuilds the group. Decisions made\n"
+     "after the backup are missing then, so read the manual's operations/lost-majority.md first.\n"
      "It needs a leader, and refuses to replace a newer backup or one of another group.\n"
      "If FILE is -, the backup goes to standard output. It is complete only if the exit status is 0."},
+    {"restore", "[BACKUP...]", 0, OPERAND_LIMIT - 1, "lost folder dry-run finish yes directory ",
+     "recover a group that has lost a majority of its machines", cmd_restore,
+     "Run it once on each machine, on a survivor first. The first run restores the newest ledger: the\n"
+     "survivor's log, the machine's daily backup, or a BACKUP, which is a file or a directory of them.\n"
+     "It needs --lost, with which you confirm that those machines stay off for good. The other runs join.\n"
+     "It restarts no agent, deletes no data, never restores twice, and goes on if you repeat it.\n"
+     "The exit status is 3 if it leaves something to you. See the manual's operations/lost-majority.md.\n"
+     "\n"
+     "sudo txadmin restore --lost m1,m2        # on the survivor m3\n"
+     "sudo txadmin restore --folder saved      # on the blank m1, with its folder; likewise m2\n"
+     "\n"
+     "sudo txadmin restore --lost m1,m2,m3 --folder saved assent.backup   # if no machine has survived"},
     {"confirm-restore", "", 0, 0, "yes ", "say that the group from before a restore is gone",
      cmd_confirm_restore,
      "Until then a restored group rolls back no branch that the original group may have committed.\n"
@@ -305,6 +318,13 @@ static const struct conf_key options[] = {
      "fail if this backup is newer; - is standard input", 0, 0, NULL},
     {"salvage", CONF_BOOL, &parsed.salvage, NULL, NULL,
      "save the log of a node whose majority is lost for good", 0, 0, NULL},
+    {"lost", CONF_STRING, &parsed.restore.lost, NULL, "LIST",
+     "machines that have lost their data, or stay off for good; separated by commas", 0, 0, NULL},
+    {"folder", CONF_STRING, &parsed.restore.folder, NULL, "DIR", "a blank machine's folder from setup --save",
+     0, 0, NULL},
+    {"dry-run", CONF_BOOL, &parsed.restore.is_dry_run, NULL, NULL, "only check, and show the plan", 0, 0, NULL},
+    {"finish", CONF_BOOL, &parsed.restore.only_finishes, NULL, NULL,
+     "after a restore by hand or by Helm: confirm it, and resolve what is proven", 0, 0, NULL},
     {"dir", CONF_STRING, &parsed.dir, NULL, "DIR", "where restore points are stored [~/assent-restore-points]",
      0, 0, NULL},
     {"without", CONF_STRING, &parsed.without, NULL, "LIST", "leave out these resources, separated by commas", 0,
@@ -385,11 +405,12 @@ static bool contains_word(const char *list, const char *name)
 }
 
 /* Two options are named --wait: `lock` takes the one with a duration, and `node` the one without a value.
- * `exec` has a --role of its own, and `history` a --name. */
+ * `exec` has a --role and a --dry-run of its own, and `history` a --name. */
 static bool command_takes(const struct command *command, const struct conf_key *k)
 {
     return contains_word(command->options, k->name) &&
            (strcmp(k->name, "role") != 0 || (k->target == &plan) == (command->run == cmd_exec)) &&
+           (strcmp(k->name, "dry-run") != 0 || (k->target == &plan.is_dry_run) == (command->run == cmd_exec)) &&
            (strcmp(k->name, "name") != 0 || (k->target == &parsed.label) == (command->run == cmd_history)) &&
            (strcmp(k->name, "wait") != 0 || (k->type == CONF_DURATION) == (command->run == cmd_lock));
 }

@@ -18,6 +18,7 @@
 
 /* The parent of the folders, in the node's directory. Purging the Debian packages removes it. */
 #define FOLDER_PARENT "join"
+#define FOLDER_FILE "join.json"
 
 /* The keys of a machine. The name of each key but the last ends with the machine's number. */
 enum folder_key { FOLDER_NODE, FOLDER_AGENT, FOLDER_OPS, FOLDER_APP, FOLDER_KEYS };

@@ -4,7 +4,7 @@
  *
  *   invite.c     --group: prepares this machine, and writes a folder for each other one
  *   join.c       --join: installs such a folder, and completes the group
- *   save.c       --save: writes a member's own folder
+ *   save.c       --save: writes a member's own folder, or only describes the member
  *   replace.c    --replace: numbers the new node, and removes its predecessor
  *   stale.c      compares a folder's databases with the group's
  *   install.c    writes the files of a machine that joins

@@ -162,8 +162,8 @@ static int plan_addresses(const struct installation *in, struct place *place, st
                        "the others expect this coordinator at %s, not at %s. Use that port, or see "
                        "operations/groups.md in the manual",
                        self->address, place->address);
-    if (in->s->options->replace) /* the predecessor may have advertised its IP address */
-        strcpy(self->address, place->address);
+    /* Use the node's own address, because the machine's name may lead to loopback, where it may not listen. */
+    strcpy(self->address, place->address);
     return TX_OK;
 }
 

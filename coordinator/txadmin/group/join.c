@@ -2,6 +2,8 @@
  *
  * Both install the folder, start the daemons, change the group's voters, and report. add_machine() has the
  * steps for a new machine, and replace_machine() those for a machine that takes a lost one's place. */
+#include "coordinator/txadmin/group/join.h"
+
 #include <poll.h>
 #include <pwd.h>
 #include <stdlib.h>
@@ -11,26 +13,14 @@
 #include "coordinator/txadmin/group/folder.h"
 #include "coordinator/txadmin/group/group.h"
 #include "coordinator/txadmin/group/install.h"
-#include "coordinator/txadmin/group/members.h"
-#include "coordinator/txadmin/group/replace.h"
 #include "coordinator/txadmin/group/restart.h"
+#include "coordinator/txadmin/group/save.h"
 #include "coordinator/txadmin/group/stale.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
 #include "libtx/shared/util/clock.h"
 
 enum { RESOURCE_TEST_MS = 15000, RETEST_PAUSE_MS = 1000 };
-
-struct joining {
-    struct setup setup;
-    cJSON *content;
-    struct machines machines;
-    struct place place;
-    struct members members;
-    struct replacement replacement; /* only with --replace */
-    struct setup_access access;
-    char missing[MACHINE_LIST_SIZE]; /* the hosts that have not joined yet */
-};
 
 /* Steps that both ways share */
 
@@ -56,6 +46,13 @@ static int read_folder(struct joining *j, const struct setup_options *o, struct 
     return TX_OK;
 }
 
+static void init_access(struct joining *j, const struct arguments *a)
+{
+    char list[MACHINE_LIST_SIZE];
+
+    setup_init_access(&j->setup, a, machines_format_list(&j->machines, list), &j->access);
+}
+
 static enum exit_status start_agent(struct joining *j)
 {
     struct tx_error e;
@@ -67,7 +64,7 @@ static enum exit_status start_agent(struct joining *j)
     /* Leave the agent stopped, because it cannot start without a database. serves_all() reports that later. */
     if (*j->setup.resources == '\0')
         return EXIT_DONE;
-    j->setup.keeps_agent = !restart_is_due(&j->setup, "txagentd");
+    j->setup.keeps_agent = j->is_installed || !restart_is_due(&j->setup, "txagentd");
     return setup_start_agent(&j->setup, &j->access.arguments);
 }
 
@@ -81,7 +78,7 @@ static enum exit_status complete_group(struct joining *j, const struct arguments
     cJSON *result = NULL;
 
     form.timeout_given = a->timeout_given;
-    if (cJSON_GetArraySize(j->members.nodes) == 1)
+    if (cJSON_GetArraySize(j->members.nodes) == 1 && strchr(list, ',') != NULL)
         fprintf(j->setup.progress, "Forming the group. If this is interrupted, run it again: two voters may "
                                    "remain, which survive no loss\n");
     status = form_group(&form, &list, 1, &result);
@@ -319,14 +316,13 @@ static enum exit_status report_newcomer(const struct joining *j)
 
 static enum exit_status add_machine(struct joining *j, const struct arguments *a)
 {
-    char list[MACHINE_LIST_SIZE];
     enum exit_status status;
     struct tx_error e;
 
     if (install_folder(&j->setup, j->content, &j->machines, 0, &j->place, &e) != TX_OK ||
         check_any_is_open(&j->machines, &e) != TX_OK)
         return setup_failed(a, &e);
-    setup_init_access(&j->setup, a, machines_format_list(&j->machines, list), &j->access);
+    init_access(j, a);
     status = start_daemons(j);
     if (status == EXIT_DONE)
         status = enter_group(j, a, MEMBERS_JOINING, add_voters);
@@ -393,21 +389,38 @@ static void print_key_owner(const struct setup *s)
     output_put_shell_line(s->progress, "  sudo chown USER ", path, "");
 }
 
+static bool is_live_voter(const struct joining *j)
+{
+    if (json_is_true(members_find_voter(&j->members, j->replacement.node_id), "alive"))
+        return true;
+    complain(
+        "the leader does not list this node as a live voter. Check the log of txcoordd, and run setup again");
+    return false;
+}
+
+static bool has_working_agent(const struct joining *j)
+{
+    if (!j->is_installed)
+        print_key_owner(&j->setup);
+    stale_warn_of_missing(&j->setup, &j->members);
+    return serves_all(j);
+}
+
+bool join_test_successor(const struct joining *j)
+{
+    return is_live_voter(j) && has_working_agent(j);
+}
+
 static enum exit_status report_successor(const struct joining *j)
 {
     enum exit_status status = report_machine(j);
 
-    if (!json_is_true(members_find_voter(&j->members, j->replacement.node_id), "alive")) {
-        complain("the leader does not list this node as a live voter. Check the log of txcoordd, and run setup "
-                 "again");
+    if (!is_live_voter(j))
         return EXIT_FINDINGS;
-    }
     fprintf(j->setup.progress,
             "\n%s is a voter again, as node %u. Keep its saved folder, but delete this copy.\n",
             j->machines.self->host, j->replacement.node_id);
-    print_key_owner(&j->setup);
-    stale_warn_of_missing(&j->setup, &j->members);
-    if (!serves_all(j))
+    if (!has_working_agent(j))
         return EXIT_FINDINGS;
     if (status == EXIT_FINDINGS)
         complain("this machine works, but doctor has found the errors above in the group. After a restore, "
@@ -415,26 +428,97 @@ static enum exit_status report_successor(const struct joining *j)
     return status;
 }
 
-static enum exit_status replace_machine(struct joining *j, const struct arguments *a)
+static int install_successor(struct joining *j, struct tx_error *e)
 {
-    char list[MACHINE_LIST_SIZE];
-    enum exit_status status;
+    char id[16];
+
+    if (!j->is_installed)
+        return install_folder(&j->setup, j->content, &j->machines, j->replacement.node_id, &j->place, e);
+    snprintf(id, sizeof id, "%u", j->replacement.node_id);
+    return setup_write_setting(&j->setup, "txcoordd.conf", "node_id", id, e);
+}
+
+int join_install_first(struct joining *j, struct tx_error *e)
+{
+    if (replace_plan_first(&j->replacement, e) != TX_OK || install_successor(j, e) != TX_OK)
+        return e->code;
+    init_access(j, j->setup.arguments);
+    return TX_OK;
+}
+
+enum exit_status join_take_place(struct joining *j, const struct arguments *a)
+{
+    enum exit_status status = replace_plan(&j->replacement, a);
     struct tx_error e;
 
-    j->replacement = (struct replacement){&j->setup, j->content, &j->machines, &j->members, 0};
-    status = replace_plan(&j->replacement, a);
     if (status != EXIT_DONE)
         return status;
-    if (install_folder(&j->setup, j->content, &j->machines, j->replacement.node_id, &j->place, &e) != TX_OK)
+    if (install_successor(j, &e) != TX_OK)
         return setup_failed(a, &e);
-    setup_init_access(&j->setup, a, machines_format_list(&j->machines, list), &j->access);
+    init_access(j, a);
     status = start_successor(j);
-    if (status == EXIT_DONE)
-        status = enter_group(j, a, MEMBERS_REPLACING, replace_voter);
+    return status == EXIT_DONE ? enter_group(j, a, MEMBERS_REPLACING, replace_voter) : status;
+}
+
+static enum exit_status replace_machine(struct joining *j, const struct arguments *a)
+{
+    enum exit_status status = join_take_place(j, a);
+
     if (status == EXIT_DONE)
         status = report_successor(j);
-    members_warn(&j->members, &j->machines, MEMBERS_REPLACING);
+    if (*j->access.address != '\0') /* the folder is installed, so the machines are up to date */
+        members_warn(&j->members, &j->machines, MEMBERS_REPLACING);
     return status;
+}
+
+/* Opening a machine */
+
+static int begin(struct joining *j, const struct arguments *a, struct tx_error *e)
+{
+    j->replacement = (struct replacement){.setup = &j->setup, .machines = &j->machines, .members = &j->members};
+    if (setup_begin(&j->setup, a, e) != TX_OK)
+        return e->code;
+    setup_forget_logins();
+    return TX_OK;
+}
+
+/* Takes this machine's address from its settings, because its name may lead to loopback. */
+static int read_installed(struct joining *j, struct tx_error *e)
+{
+    cJSON_Delete(j->content);
+    j->content = cJSON_CreateObject();
+    if (save_describe(&j->setup, &j->machines, j->content, e) != TX_OK ||
+        place_plan(&j->place, &j->setup, j->machines.self, e) != TX_OK)
+        return e->code;
+    strcpy(j->machines.self->address, j->place.address);
+    return TX_OK;
+}
+
+int join_open(struct joining *j, const struct arguments *a, struct tx_error *e)
+{
+    const struct setup *s = &j->setup;
+    char identity[SETUP_TEXT_SIZE] = "";
+
+    if (begin(j, a, e) != TX_OK || (a->setup.join != NULL && read_folder(j, &a->setup, e) != TX_OK) ||
+        setup_open_directory(&j->setup, e) != TX_OK ||
+        setup_read_setting(s, "txcoordd.conf", "identity", identity, e) != TX_OK)
+        return e->code;
+    j->is_installed = *identity != '\0' && setup_has_file(s, "keys");
+    if (j->is_installed && read_installed(j, e) != TX_OK)
+        return e->code;
+    if (j->content == NULL)
+        return err_set(e, TX_EINVAL,
+                       "this machine is blank. Copy its folder from setup --save here, and name that with "
+                       "--folder DIR");
+    j->replacement.content = j->content;
+    init_access(j, a);
+    return replace_open_credentials(&j->replacement, a, e);
+}
+
+void join_release(struct joining *j)
+{
+    members_release(&j->members);
+    cJSON_Delete(j->content);
 }
 
 /* The command */
@@ -443,10 +527,10 @@ static enum exit_status join(struct joining *j, const struct arguments *a)
 {
     struct tx_error e;
 
-    if (setup_begin(&j->setup, a, &e) != TX_OK || read_folder(j, &a->setup, &e) != TX_OK ||
+    if (begin(j, a, &e) != TX_OK || read_folder(j, &a->setup, &e) != TX_OK ||
         setup_open_directory(&j->setup, &e) != TX_OK)
         return setup_failed(a, &e);
-    setup_forget_logins();
+    j->replacement.content = j->content;
     return a->setup.replace ? replace_machine(j, a) : add_machine(j, a);
 }
 
@@ -455,7 +539,6 @@ enum exit_status group_join(const struct arguments *a)
     struct joining j = {0};
     enum exit_status status = join(&j, a);
 
-    members_release(&j.members);
-    cJSON_Delete(j.content);
+    join_release(&j);
     return status;
 }

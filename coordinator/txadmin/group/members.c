@@ -52,6 +52,16 @@ cJSON *members_ask_status(const struct arguments *a, const char *address)
     return status;
 }
 
+bool members_is_empty(const cJSON *status)
+{
+    return strcmp(json_text(status, "group"), "0000000000000000") == 0;
+}
+
+bool members_knows_leader(const cJSON *status)
+{
+    return strcmp(json_text(status, "role"), "leader") == 0 || *json_text(status, "leader") != '\0';
+}
+
 /* Returns the nodes in the status of the leader that this node knows, or NULL. */
 static cJSON *ask_leader_of(const struct arguments *a, const char *address)
 {
@@ -301,7 +311,7 @@ unsigned members_identify(const struct arguments *a, const char *address, bool *
     cJSON *status = members_is_open(address) ? members_ask_status(a, address) : NULL;
     unsigned number = (unsigned)number_of(status, "node");
 
-    *is_empty = strcmp(json_text(status, "group"), "0000000000000000") == 0;
+    *is_empty = members_is_empty(status);
     cJSON_Delete(status);
     return number;
 }

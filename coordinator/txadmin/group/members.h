@@ -29,6 +29,9 @@ unsigned members_find_rival(const struct members *g, unsigned number);
 void members_update_machines(const struct members *g, struct machines *m);
 /* Returns NULL if the coordinator gives no status. The caller frees it. */
 cJSON *members_ask_status(const struct arguments *a, const char *address);
+/* These read a status, which may be NULL. An empty node has never been in a group. */
+bool members_is_empty(const cJSON *status);
+bool members_knows_leader(const cJSON *status);
 /* Returns the leader's entry for the machine's node, or NULL if it has no vote. */
 const cJSON *members_find_voter(const struct members *g, uint64_t number);
 /* Returns the number of the trusted coordinator that runs at this address, or 0. Sets *is_empty if it has never

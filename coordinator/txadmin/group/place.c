@@ -151,14 +151,27 @@ static bool has_data_in_unit_paths(void)
     return has_data;
 }
 
+int place_find_data(const struct setup *s, char directory[SETUP_TEXT_SIZE], struct tx_error *e)
+{
+    strcpy(directory, "/var/lib/assent");
+    if (!s->is_system)
+        snprintf(directory, SETUP_TEXT_SIZE, "%s/data", s->directory);
+    if (setup_read_setting(s, "txcoordd.conf", "data_dir", directory, e) != TX_OK)
+        return e->code;
+    if (*directory != '/')
+        return err_set(e, TX_EINVAL, "data_dir is %s. Make it an absolute path in %s/txcoordd.conf", directory,
+                       s->directory);
+    for (size_t n = strlen(directory); n > 1 && directory[n - 1] == '/'; n--)
+        directory[n - 1] = '\0';
+    return TX_OK;
+}
+
 bool place_has_data(const struct setup *s)
 {
-    char directory[SETUP_TEXT_SIZE] = "/var/lib/assent", path[SETUP_TEXT_SIZE + sizeof WAL_META_NAME];
+    char directory[SETUP_TEXT_SIZE], path[SETUP_TEXT_SIZE + sizeof WAL_META_NAME];
     struct tx_error ignored;
 
-    if (!s->is_system)
-        snprintf(directory, sizeof directory, "%s/data", s->directory);
-    if (setup_read_setting(s, "txcoordd.conf", "data_dir", directory, &ignored) != TX_OK || *directory != '/')
+    if (place_find_data(s, directory, &ignored) != TX_OK)
         return true;
     snprintf(path, sizeof path, "%s/" WAL_META_NAME, directory);
     if (access(path, F_OK) == 0 || errno != ENOENT)

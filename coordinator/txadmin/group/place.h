@@ -19,6 +19,8 @@ struct place {
 int place_plan(struct place *p, const struct setup *s, const struct machine *self, struct tx_error *e);
 /* Writes one port's settings. If the coordinator's change, a file remembers that it needs a restart. */
 int place_write(const struct place *p, const struct setup *s, enum place_port port, struct tx_error *e);
+/* Reads the coordinator's data_dir, or its default. */
+int place_find_data(const struct setup *s, char directory[SETUP_TEXT_SIZE], struct tx_error *e);
 /* Whether the coordinator has ever stored a group's data here. True if that cannot be established. */
 bool place_has_data(const struct setup *s);
 /* Gives the addresses of all coordinators to the agent, and to txadmin. */

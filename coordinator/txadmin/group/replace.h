@@ -17,6 +17,11 @@ struct replacement {
     unsigned node_id; /* set by replace_plan() */
 };
 
+/* Makes txadmin use the content's keys for all requests, even before they are installed. Installs only the
+ * folder's files for TLS. */
+int replace_open_credentials(const struct replacement *r, const struct arguments *a, struct tx_error *e);
+/* Chooses the number of a restored group's first node. */
+int replace_plan_first(struct replacement *r, struct tx_error *e);
 /* Checks that this machine may take its predecessor's place, and chooses the node's number. Brings the machines
  * and the content's keys up to date. Leaves the group as it was, and installs only the folder's files for TLS.
  * An empty node with the setting `restore` needs no group, because it is about to rebuild that. */

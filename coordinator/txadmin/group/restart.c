@@ -22,17 +22,6 @@ static void read_line(FILE *f, char out[SETUP_TEXT_SIZE])
         fclose(f);
 }
 
-static long find_pid(const struct setup *s, const char *daemon)
-{
-    const char *const show[] = {"systemctl", "show", "--property=MainPID", "--value", daemon, NULL};
-    char line[SETUP_TEXT_SIZE];
-
-    if (!s->is_system)
-        return setup_find_daemon(s, daemon);
-    read_line(setup_capture_program(show, NULL), line);
-    return strtol(line, NULL, 10);
-}
-
 static uint64_t to_ms(struct timespec t)
 {
     return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
@@ -116,7 +105,7 @@ static bool has_unit_changed(const char *daemon, uint64_t since_ms)
 
 bool restart_is_due(const struct setup *s, const char *daemon)
 {
-    uint64_t start_ms = find_start_ms(find_pid(s, daemon));
+    uint64_t start_ms = find_start_ms(setup_find_pid(s, daemon));
     cJSON *paths = cJSON_CreateArray();
     struct tx_error ignored;
     char program[PATH_MAX];

@@ -1,4 +1,6 @@
 /* save: the steps of setup --save. It changes nothing but this machine's folder. */
+#include "coordinator/txadmin/group/save.h"
+
 #include <inttypes.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -96,6 +98,22 @@ static void find_address(const struct saving *v, struct machine *one)
     }
 }
 
+/* Without a leader it goes by the keys file, from which setup deletes revoked keys. */
+static bool is_retired(const struct saving *v, unsigned number)
+{
+    struct key_entry entry;
+    char name[32];
+
+    if (v->members.keys != NULL)
+        return members_is_retired(&v->members, number);
+    snprintf(name, sizeof name, "node%u", number);
+    for (const cJSON *line = v->lines->child; line != NULL; line = line->next) {
+        if (keys_file_read_key(line, &entry) && strcmp(entry.name, name) == 0)
+            return false;
+    }
+    return true;
+}
+
 /* Lists this machine and the other members, and then recorded machines that have not joined yet. */
 static int list_machines(struct saving *v, struct tx_error *e)
 {
@@ -126,7 +144,7 @@ static int list_machines(struct saving *v, struct tx_error *e)
         find_address(v, &one);
         if (one.number == number)
             m->self = &m->all[m->n];
-        else if (members_is_retired(&v->members, one.number) || m->n + (m->self == NULL) == MACHINE_LIMIT)
+        else if (is_retired(v, one.number) || m->n + (m->self == NULL) == MACHINE_LIMIT)
             continue;
         m->all[m->n++] = one;
     }
@@ -147,10 +165,8 @@ static int pack_secrets(const struct setup *s, cJSON *content, struct tx_error *
         char path[PATH_MAX + SETUP_TEXT_SIZE] = "", text[IDENTITY_TEXT_SIZE];
         struct identity identity;
 
-        if (i >= FOLDER_OPS && !setup_has_file(s, sources[i])) {
-            fprintf(s->progress, "This machine has no %s, so its folder has none either\n", sources[i]);
+        if (i >= FOLDER_OPS && !setup_has_file(s, sources[i]))
             continue;
-        }
         if (i >= FOLDER_OPS)
             setup_path(s, sources[i], path);
         else if (setup_read_setting(s, sources[i], "identity", path, e) != TX_OK)
@@ -171,9 +187,43 @@ static int write_folder(struct saving *v, struct tx_error *e)
     if (carry_save(s, v->members.resources, v->content, e) != TX_OK || own_pack(s, v->content, e) != TX_OK ||
         pack_secrets(s, v->content, e) != TX_OK)
         return e->code;
+    for (enum folder_key i = FOLDER_OPS; i < FOLDER_KEYS; i++) {
+        if (json_member(json_member(v->content, "secrets"), folder_key_names[i]) == NULL)
+            fprintf(s->progress, "This machine has no %s.key, so its folder has none either\n",
+                    folder_key_names[i]);
+    }
     roster_pack_keys(&v->machines, &v->members, v->lines, v->content);
     cJSON_AddItemToObject(v->content, "machines", machines_to_json(&v->machines));
     return folder_write(s, v->machines.self->host, v->content, e);
+}
+
+static int describe(struct saving *v, struct tx_error *e)
+{
+    const struct setup *s = &v->setup;
+
+    if (keys_file_load(s, v->lines, e) != TX_OK)
+        return e->code;
+    if (keys_file_last_machine(v->lines) == 0)
+        return err_set(e, TX_EREFUSED,
+                       "setup --group did not create the node in %s. Restore it as in operations/backup.md in "
+                       "the manual",
+                       s->directory);
+    if (setup_read_setting(s, "txagentd.conf", "coordinators", v->access.address, e) != TX_OK ||
+        list_machines(v, e) != TX_OK || pack_secrets(s, v->content, e) != TX_OK)
+        return e->code;
+    roster_pack_keys(&v->machines, &v->members, v->lines, v->content);
+    return TX_OK;
+}
+
+int save_describe(const struct setup *s, struct machines *m, cJSON *content, struct tx_error *e)
+{
+    struct saving v = {.setup = *s, .lines = cJSON_CreateArray(), .content = content};
+    int rc = describe(&v, e);
+
+    *m = v.machines;
+    m->self = m->all;
+    cJSON_Delete(v.lines);
+    return rc;
 }
 
 static enum exit_status save(struct saving *v, const struct arguments *a)

@@ -131,7 +131,10 @@ int setup_run_systemctl(const struct setup *s, const char *verb, const char *uni
 static int start_unit(const struct setup *s, const char *daemon, bool restart, struct tx_error *e)
 {
     const char *const enable[] = {"systemctl", "--quiet", "enable", daemon, NULL};
+    const char *const launch[] = {"systemctl", "--no-block", "start", daemon, NULL};
 
+    if (s->skips_readiness)
+        return setup_run_program(s, launch, NULL, e);
     if (setup_run_program(s, enable, NULL, e) != TX_OK ||
         setup_run_systemctl(s, restart ? "restart" : "start", daemon, e) != TX_OK)
         return err_set(e, TX_EREFUSED,
@@ -219,7 +222,7 @@ static int restart_background(const struct setup *s, const struct background *b,
         return err_set(e, TX_EIO, "cannot start %s: %s", daemon, strerror(errno));
     if (pid == 0)
         become_daemon(b);
-    if (becomes_ready(s, b, pid) && dprintf(b->pid_file, "%d\n", pid) > 0)
+    if ((s->skips_readiness || becomes_ready(s, b, pid)) && dprintf(b->pid_file, "%d\n", pid) > 0)
         return TX_OK;
     stop_background(s, daemon, e);
     setup_print_log_end(s, b->log);
@@ -249,9 +252,28 @@ static int start_background(const struct setup *s, const char *daemon, bool rest
     return rc;
 }
 
+long setup_find_pid(const struct setup *s, const char *daemon)
+{
+    const char *const show[] = {"systemctl", "show", "--property=MainPID", "--value", daemon, NULL};
+    char line[32];
+    long pid = 0;
+    FILE *f;
+
+    if (!s->is_system)
+        return setup_find_daemon(s, daemon);
+    f = setup_capture_program(show, NULL);
+    if (f == NULL)
+        return 0;
+    if (fgets(line, sizeof line, f) != NULL)
+        pid = strtol(line, NULL, 10);
+    fclose(f);
+    return pid;
+}
+
 int setup_start_daemon(const struct setup *s, const char *daemon, bool restart, struct tx_error *e)
 {
-    fprintf(s->progress, "Starting %s\n", daemon);
+    fprintf(s->progress, restart || setup_find_pid(s, daemon) == 0 ? "Starting %s\n" : "%s keeps running\n",
+            daemon);
     return (s->is_system ? start_unit : start_background)(s, daemon, restart, e);
 }
 

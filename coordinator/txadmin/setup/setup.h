@@ -66,7 +66,8 @@ struct setup {
     char directory[SETUP_DIRECTORY_LIMIT + 1]; /* an absolute path */
     /* The node belongs to txadmin dev: its daemons end with this process, and app.key also suits txadmin. */
     bool is_temporary;
-    bool keeps_agent; /* a running agent has seen all its files, and need not restart */
+    bool keeps_agent;     /* a running agent has seen all its files, and need not restart */
+    bool skips_readiness; /* a start does not wait, because a node without a leader never becomes ready */
     struct setup_owner coordinator, agent, person;
     struct setup_database databases[SETUP_DATABASE_LIMIT];
     size_t n_databases;
@@ -357,6 +358,8 @@ int setup_run_systemctl(const struct setup *s, const char *verb, const char *uni
 /* Starts the daemon and waits until it is ready. A daemon that already runs is left alone, unless `restart` is
  * set. */
 int setup_start_daemon(const struct setup *s, const char *daemon, bool restart, struct tx_error *e);
+/* Returns 0 if the daemon does not run. */
+long setup_find_pid(const struct setup *s, const char *daemon);
 /* Stops the daemon if it runs, and waits until it has ended. */
 int setup_stop_daemon(const struct setup *s, const char *daemon, struct tx_error *e);
 /* These two are for a node without systemd. The first returns 0 if the daemon does not run. */

@@ -167,7 +167,10 @@ TEST(test_salvage_and_restore)
     kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "commit", "--yes"), DONE, "commit");
     kit_assert_sound(&kit);
     assert_int_equal(kit_receipts(&kit, id), 2);
-    follow("## Resolve the remaining transactions", "");
+    manual_follow(&(struct manual){.world = kit.world,
+                                   .page = "docs/operations/lost-majority.md",
+                                   .words = WORLD_ARGS("sudo ", "")},
+                  "## Resolve the remaining transactions");
 }
 
 TEST(test_backups_go_on_in_the_new_log)

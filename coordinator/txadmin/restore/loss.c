@@ -1,0 +1,117 @@
+/* loss: compares --lost with what the machines answer. */
+#include "coordinator/txadmin/restore/loss.h"
+
+#include "coordinator/txadmin/output.h"
+
+#define SEPARATORS ", \t\r\n"
+
+typedef bool machine_test(const struct loss *l, const struct machine *one);
+
+static bool is_named_lost(const struct loss *l, const struct machine *one)
+{
+    const char *list = l->setup->arguments->restore.lost;
+
+    while (list != NULL && *list != '\0') {
+        size_t n = strcspn(list, SEPARATORS);
+
+        if (n == strlen(one->host) && strncasecmp(list, one->host, n) == 0)
+            return true;
+        list += n + strspn(list + n, SEPARATORS);
+    }
+    return false;
+}
+
+static bool is_running(const struct loss *l, const struct machine *one)
+{
+    return survey_find(l->survey, one) != NULL;
+}
+
+static bool is_survivor(const struct loss *l, const struct machine *one)
+{
+    const struct restore_record *r = l->record;
+    bool is_unfinished = r->step == RESTORE_RETIRING || r->step == RESTORE_STARTING;
+    bool has_retired = ledgers_have_salvage(l->ledgers, one) ||
+                       (one == l->machines->self && is_unfinished && *r->salvage != '\0');
+
+    return is_running(l, one) || (has_retired && !is_named_lost(l, one));
+}
+
+static bool is_missing(const struct loss *l, const struct machine *one)
+{
+    return !is_survivor(l, one);
+}
+
+static bool is_unexplained(const struct loss *l, const struct machine *one)
+{
+    return !is_survivor(l, one) && !is_named_lost(l, one);
+}
+
+static bool is_wrongly_named(const struct loss *l, const struct machine *one)
+{
+    return is_running(l, one) && is_named_lost(l, one);
+}
+
+/* Writes the hosts that pass the test, in the order of their numbers, and counts them. */
+static size_t list_hosts(const struct loss *l, machine_test *test, char out[MACHINE_LIST_SIZE])
+{
+    const struct machine *chosen[MACHINE_LIMIT];
+    char *end = strcpy(out, "");
+    size_t n = 0;
+
+    for (const struct machine *one = l->machines->all; one < l->machines->all + l->machines->n; one++) {
+        size_t at = n;
+
+        if (!test(l, one))
+            continue;
+        for (n++; at > 0 && chosen[at - 1]->number > one->number; at--)
+            chosen[at] = chosen[at - 1];
+        chosen[at] = one;
+    }
+    for (size_t i = 0; i < n; i++)
+        end = stpcpy(stpcpy(end, i > 0 ? "," : ""), chosen[i]->host);
+    return n;
+}
+
+/* A restored group that all machines have joined is an ordinary group, which can lose its majority again. */
+static bool would_restore_twice(const struct loss *l)
+{
+    const struct sighting *own = survey_find(l->survey, l->machines->self);
+
+    if (l->record->step != RESTORE_LEADING && l->record->step != RESTORE_JOINING)
+        return false;
+    return own == NULL || (size_t)cJSON_GetArraySize(json_member(own->status, "nodes")) < l->machines->n;
+}
+
+enum exit_status loss_check(const struct loss *l)
+{
+    char hosts[MACHINE_LIST_SIZE], missing[MACHINE_LIST_SIZE], path[PATH_MAX];
+    const struct sighting *other = survey_find_other(l->survey, l->machines->self);
+
+    list_hosts(l, is_missing, missing);
+    if (would_restore_twice(l))
+        complain("the group is already restored, but has no leader now. A second restore would lose its "
+                 "decisions, so start the machines that have joined it. If they are lost too, make sure that "
+                 "they stay off, and delete %s",
+                 setup_path(l->setup, RESTORE_RECORD_FILE, path));
+    else if (2 * list_hosts(l, is_survivor, hosts) > l->machines->n)
+        complain("%s still have their data, which is a majority. Run txadmin doctor to learn why they have no "
+                 "leader. A node whose data is damaged or an old copy counts as lost once you have stopped it "
+                 "and moved its data away",
+                 hosts);
+    else if (list_hosts(l, is_wrongly_named, hosts) > 0)
+        complain("--lost names %s, but a node answers there with its data. Leave a survivor out of --lost. If "
+                 "its data is an old copy, stop its txcoordd and move the data away",
+                 hosts);
+    else if (other != NULL && !is_survivor(l, l->machines->self))
+        complain("%s has survived, and its log may be newer than any backup. Run txadmin restore there first",
+                 other->name);
+    else if (list_hosts(l, is_unexplained, hosts) > 0)
+        complain("no leader answers, and no node has data on %s. If such a node can be started, or has already "
+                 "restored the group, start it. If it has left a salvage, name that file. Otherwise make sure "
+                 "that the lost machines stay off for good, because two groups would split each other's "
+                 "transactions. Then confirm that with --lost %s",
+                 hosts, missing);
+    else
+        return EXIT_DONE;
+    return EXIT_REFUSED;
+}
