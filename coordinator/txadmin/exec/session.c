@@ -47,15 +47,16 @@ static int exec_on(struct runner *r, const struct plan_targets *on, const char *
 static int exec_each(struct runner *r, const struct plan_targets *on, char **texts, struct tx_error *e)
 {
     struct txn_typed_statement statements[BRANCH_LIMIT];
+    const size_t n_targets = on->n;
     size_t n = 0;
     int rc;
 
-    for (size_t i = 0; i < on->n; i++) {
+    for (size_t i = 0; i < n_targets; i++) {
         if (texts[i] != NULL)
             statements[n++] = (struct txn_typed_statement){.resource = on->items[i]->name, .text = texts[i]};
     }
     rc = runner_exec(r, statements, n, e);
-    for (size_t i = 0; i < on->n; i++)
+    for (size_t i = 0; i < n_targets; i++)
         free(texts[i]);
     return rc;
 }

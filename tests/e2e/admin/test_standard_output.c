@@ -1,4 +1,5 @@
-/* test_standard_output: the commands that write their data to standard output: keygen, settings and backup -. */
+/* test_standard_output: the commands that write their data to standard output: keygen, settings and backup -.
+ */
 #include <fcntl.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -75,12 +76,15 @@ TEST(test_backup)
 
 TEST(test_settings_are_read_as_a_daemon_reads_them)
 {
-    assert_shell("--version >/dev/null; printf '\\357\\273\\277a = 1\\r\\n# b = 2\\r\\n c=\"/x # y = z\" # c\\r\\n"
-                 "d = 1\\r\\nd =\\r\\na = 3' >conf; ASSENT_TLS=off \"$p\" settings conf >out && "
-                 "printf 'c = /x # y = z\\na = 3\\n' | cmp - out",
-                 DONE, "");
-    assert_shell("--json settings conf | tr -d '\\t\\n' | grep -q '\"settings\":{\"c\":\"/x # y = z\",'", DONE, "");
-    assert_shell("--version >/dev/null; echo >>conf; echo nonsense >>conf; \"$p\" settings conf", REFUSED, "conf:7: ");
+    assert_shell(
+        "--version >/dev/null; printf '\\357\\273\\277a = 1\\r\\n# b = 2\\r\\n c=\"/x # y = z\" # c\\r\\n"
+        "d = 1\\r\\nd =\\r\\na = 3' >conf; ASSENT_TLS=off \"$p\" settings conf >out && "
+        "printf 'c = /x # y = z\\na = 3\\n' | cmp - out",
+        DONE, "");
+    assert_shell("--json settings conf | tr -d '\\t\\n' | grep -q '\"settings\":{\"c\":\"/x # y = z\",'", DONE,
+                 "");
+    assert_shell("--version >/dev/null; echo >>conf; echo nonsense >>conf; \"$p\" settings conf", REFUSED,
+                 "conf:7: ");
     assert_shell("settings missing", REFUSED, "cannot read missing");
 }
 
