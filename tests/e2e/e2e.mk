@@ -38,8 +38,8 @@ MYSQL_TESTS := $(call tests_in,mysql) $(call tests_in,mariadb,mariadb_agent_binl
 MYSQL_TESTS += setup removal:*mysql dev:*each* settings:test_urls* tls:test_m* keepalive_notes agent_idle old_receipts
 MYSQL_TESTS += sick_direct point_in_time tx_snapshot deadlock:test_through_* lock_waits:*_stale_tables* alarms:test_frozen_*
 MYSQL_TESTS += drivers:*_mariadb.* remote_requests watched_writes call_waits run run_reconnect leftovers:*_xa_*
-MYSQL_TESTS += agent_jobs:*mariadb* old_image:*mariadb* old_image:*locked* witness_table:*opt_in lost_cancel:*mariadb*
-MYSQL_TESTS += witness_refused:*mariadb* witness_writes:*mariadb*
+MYSQL_TESTS += agent_jobs:*mariadb* old_image:*mariadb* old_image:*locked* lost_cancel:*mariadb*
+MYSQL_TESTS += witness_table:*_databas* witness_refused:*mariadb* witness_writes:*mariadb*
 MYSQL_TESTS += soak access right_server calls commit_order outage_cause:test_s*ver*
 # Here mysqlclient has Oracle's library, and runs the shared scenarios.
 MYSQL_PYTEST_ARGS := \

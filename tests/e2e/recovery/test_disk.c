@@ -167,21 +167,20 @@ TEST(test_broken_disk)
 
 /* Limits of the process */
 
-/* Starts a separate coordinator after running the `ulimit` commands in `limits`. */
+/* Starts a separate coordinator after running the `ulimit` commands in `limits`. It is insecure, so that it
+ * creates its log at once. */
 static struct world_process *start_limited(const char *name, const char *limits)
 {
     char program[WORLD_PATH_SIZE], data[WORLD_PATH_SIZE + 32], listen[64], script[128];
-    char identity[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE];
     struct world_process *p;
 
     snprintf(script, sizeof script, "%s && exec \"$@\"", limits);
     snprintf(data, sizeof data, "%s/%s.data", world_dir(kit.world), name);
     snprintf(listen, sizeof listen, "tcp://127.0.0.1:%u", world_port(kit.world));
-    p = world_process_new(
-        kit.world, name,
-        WORLD_ARGS("/bin/sh", "-c", script, "sh", world_program(kit.world, "txcoordd", program), "--config",
-                   "/dev/null", "--data_dir", data, "--listen", listen, "--identity",
-                   world_identity(kit.world, "node_0", identity), "--keys", world_keys(kit.world, keys)));
+    p = world_process_new(kit.world, name,
+                          WORLD_ARGS("/bin/sh", "-c", script, "sh",
+                                     world_program(kit.world, "txcoordd", program), "--config", "/dev/null",
+                                     "--data_dir", data, "--listen", listen, "--insecure=true"));
     world_process_start(p, NULL);
     return p;
 }
@@ -193,7 +192,7 @@ static void assert_refuses_limit(struct world_process *p, const char *error, con
     assert_int_equal(world_process_wait(p, KIT_SETTLE_MS), 1);
     assert_said(p, "txcoordd: ", error, remedy);
     log = world_process_output(p);
-    assert_int_equal(count_lines(log), 1);
+    assert_int_equal(count_lines(log), 1 + world_process_count_logged(p, "event=insecure"));
     free(log);
 }
 

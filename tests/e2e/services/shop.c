@@ -169,8 +169,7 @@ void shop_open(struct shop *s, unsigned nodes, bool has_nginx)
                                 [CHECKOUT] = {.name = "checkout", .table = "shipments"},
                                 [STOCK] = {.name = "stock", .table = "reservations"},
                                 [BILLING] = {.name = "billing", .table = "charges"}}};
-    deployment_open(&s->deployment,
-                    &(struct deployment_options){.name = "shop", .no_fsync = true, .nodes = nodes});
+    deployment_open(&s->deployment, &(struct deployment_options){.name = "shop", .nodes = nodes});
     s->world = s->deployment.world;
     for (enum shop_part_id id = ORDERS; id < SHOP_PARTS; id++) {
         add_key(s, &s->part[id]);
