@@ -14,11 +14,14 @@ sim: deps
 	@$(call build,test,sim/sim)
 	@build/test/tests/sim/sim --minutes $(or $(MINUTES),2) $(if $(SEED),--from $(SEED)) $(SIM_ARGS)
 
+# Tests the simulator itself: it must catch each rule that is broken on purpose.
+sim-sabotage: deps
+	@$(call build,test,sim/sim)
+	@build/test/tests/sim/sim --sabotage all --quiet --no-rows
+
 # Runs for hours, from a seed based on the date.
 HOURS ?= 8
-sim-nightly: deps
-	@$(call build,test,sim/sim)
-	@build/test/tests/sim/sim --sabotage all
+sim-nightly: sim-sabotage
 	@build/test/tests/sim/sim --hours $(HOURS) --from $(or $(SEED),$(shell date +%Y%m%d000000)) $(SIM_ARGS)
 
 # Runs the soak test and the simulator side by side, because the first mostly waits and the second uses one core. The seed
@@ -30,4 +33,4 @@ soak-and-sim: deps
 	  $(MAKE) --no-print-directory --keep-going -j2 soak sim SEED=$$seed MINUTES=$(or $(MINUTES),1) || \
 	  { echo "soak-and-sim: FAILED with SEED=$$seed"; false; }
 
-.PHONY: sim sim-nightly soak-and-sim
+.PHONY: sim sim-sabotage sim-nightly soak-and-sim

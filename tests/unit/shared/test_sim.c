@@ -1,6 +1,6 @@
 /* test_sim: a short run of the simulator (tests/sim), which is a program of its own. A seed always gives the
- * same run, the invariants hold for many seeds, and every rule that is broken on purpose is detected. make
- * sim-nightly runs it for longer. */
+ * same run, the invariants hold for many seeds, and rules that are broken on purpose are detected.
+ * make sim-sabotage breaks every rule, and make sim-nightly runs for longer. */
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -91,17 +91,13 @@ static int sabotage(const char *name)
     return run((const char *const[]){"--sabotage", name, "--quiet", "--no-rows", NULL});
 }
 
-/* A single broken rule fails the run. With "all", the run passes if each one is caught. */
+/* A single broken rule fails the run. */
 TEST(test_broken_rules_are_found_out)
 {
 #ifdef ASSENT_COVERAGE
     skip(); /* code reached only through sabotage must not count as covered */
 #endif
-    if (is_short()) {
-        assert_int_equal(sabotage("DROP_UNRESOLVED"), 1);
-        assert_int_equal(sabotage("VOTE_LOST"), 1);
-        assert_int_equal(sabotage("NO_SCAN"), 1);
-    } else {
-        assert_int_equal(sabotage("all"), 0);
-    }
+    assert_int_equal(sabotage("DROP_UNRESOLVED"), 1);
+    assert_int_equal(sabotage("VOTE_LOST"), 1);
+    assert_int_equal(sabotage("NO_SCAN"), 1);
 }
