@@ -166,11 +166,11 @@ bool __wrap_witness_is_awaited(const struct leader *ld, const char *resource)
            __real_witness_is_awaited(ld, resource);
 }
 
-/* The two switches for a new leader's wait must also end this longer one. */
+/* Three other switches must also end this wait, or it would hide them. */
 const char *__wrap_restart_explain_doubt(const struct leader *ld, const struct txid *id)
 {
     return is_sabotaged(SABOTAGE_RESTART_TRUSTED) || is_sabotaged(SABOTAGE_COUNT_UNAWAITED) ||
-                   is_sabotaged(SABOTAGE_VOTE_BEFORE_COUNT)
+                   is_sabotaged(SABOTAGE_VOTE_BEFORE_COUNT) || is_sabotaged(SABOTAGE_IN_FLIGHT_ABORTED)
                ? NULL
                : __real_restart_explain_doubt(ld, id);
 }
