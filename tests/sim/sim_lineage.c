@@ -106,12 +106,28 @@ static void begin_old_copy(const struct ledger *l, unsigned server)
     }
 }
 
+/* Commits the branches whose commit a failover has undone, as `resolve --all` does from the history. Returns
+ * false while there is one, because `resource accept` then refuses. */
+static bool redo_commits(struct proc *leader, unsigned server)
+{
+    bool is_done = true;
+
+    for (const struct work_item *w = server_works(server); w != NULL; w = w->next) {
+        if (!w->is_undone || w->state != WORK_PREPARED)
+            continue;
+        is_done = false;
+        (void)leader_resolve(node_leader(leader), node_now_ms(leader), sim_now_us / 1000, &w->id,
+                             VERDICT_COMMIT, node_ignore_result, NULL, NULL);
+    }
+    return is_done;
+}
+
 static void accept_servers(void *arg)
 {
     struct leader *ld = node_leader(arg);
 
     for (unsigned s = 0; s < SIM_SERVERS && ld != NULL && leader_is_active(ld); s++) {
-        if (lineage_problem(ld, server_name(s)) != NULL && sim_primary_is_repaired(s))
+        if (lineage_problem(ld, server_name(s)) != NULL && sim_primary_is_repaired(s) && redo_commits(arg, s))
             (void)lineage_accept(ld, server_name(s));
     }
 }

@@ -293,6 +293,13 @@ struct leader *node_leader(const struct proc *p)
     return ((struct node *)p->data)->leader;
 }
 
+void node_ignore_result(void *arg, int rc, enum verdict verdict)
+{
+    (void)arg;
+    (void)rc;
+    (void)verdict;
+}
+
 void node_get_status(const struct proc *p, struct replog_status *out)
 {
     replog_get_status(((struct node *)p->data)->replog, out);

@@ -360,17 +360,10 @@ static void accept_and_restart(void)
     world_run_for(SETTLE_US);
 }
 
-static void ignore_result(void *arg, int rc, enum verdict verdict)
-{
-    (void)arg;
-    (void)rc;
-    (void)verdict;
-}
-
 static void resolve_as_operator(void *arg)
 {
     (void)leader_resolve(node_leader(arg), node_now_ms(arg), sim_now_us / 1000, &play.id, VERDICT_COMMIT,
-                         ignore_result, NULL, NULL);
+                         node_ignore_result, NULL, NULL);
 }
 
 void sim_old_image_play(struct proc *app)

@@ -59,6 +59,8 @@ bool node_leads(const struct proc *p);
 const struct ledger *node_ledger(const struct proc *p);
 /* Outside of the node's own loop, use these only to read. */
 struct leader *node_leader(const struct proc *p);
+/* A leader_done_cb for an operator who does not wait. */
+void node_ignore_result(void *arg, int rc, enum verdict verdict);
 void node_get_status(const struct proc *p, struct replog_status *out);
 uint64_t node_now_ms(const struct proc *p);
 /* Returns the node's applied index, or 0 if it is down. */
