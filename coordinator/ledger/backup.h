@@ -3,10 +3,7 @@
  * The file has a magic number and a version (u32 each), the group, a log index and a length (u64 each), a
  * snapshot of the ledger at that index, and a checksum (u64) of everything before it.
  * Only a restore point's file has version 2. It adds `point` (a string), `next_session` (u64) and
- * `is_partial` (u8) before the checksum.
- *
- * The playbook restore.yml orders backups by their first 64 bytes, which include the snapshot's next session.
- */
+ * `is_partial` (u8) before the checksum. */
 #ifndef ASSENT_LEDGER_BACKUP_H
 #define ASSENT_LEDGER_BACKUP_H
 

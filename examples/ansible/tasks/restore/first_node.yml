@@ -1,48 +1,73 @@
-# Starts the restored group, with one node. If an interrupted run has restored that node, it only repeats setup.
+# Restores the group on this machine, or goes on with that.
 
-- name: Record that the old nodes are stopped
-  ansible.builtin.include_tasks: mark.yml
+- name: Restore the group
+  when: not _assent_is_restored
   vars:
-    _assent_mark: stopped
-
-- name: Restore the ledger, and set the machine up
+    _assent_other: "{{ _assent_restore_plan.survivors | reject('==', inventory_hostname) | first | default('') }}"
+    _assent_other_salvage: "{{ _assent_restores }}/{{ _assent_other }}-{{ _assent_restore_plan.name }}.salvage"
   block:
-    - name: Let the node start from the ledger
-      when: not _assent_has_data
+    - name: Look for the copies of the backups
+      ansible.builtin.stat:
+        path: "{{ _assent_backup_copies }}"
+      register: _assent_copies
+
+    # Without them, the machine was wiped, perhaps after it had served.
+    - name: Stop if they are gone
+      ansible.builtin.fail:
+        msg: >-
+          An earlier run may have restored the group here, and this playbook never restores twice. If that machine is
+          lost too, make sure that it stays off, delete {{ _assent_restores }}/unfinished, and begin a new restore.
+      when: not _assent_copies.stat.exists
+
+    - name: Retire the other survivor, in a group of five
+      when: _assent_other != '' and _assent_other_salvage is not file
+      delegate_to: "{{ _assent_other or inventory_hostname }}"
       block:
-        - name: Copy the ledger
-          ansible.builtin.include_tasks: copy_ledger.yml
-        - name: Write the setting restore
-          ansible.builtin.lineinfile:
-            path: /etc/assent/txcoordd.conf
-            line: restore = /etc/assent/restore
+        - name: Run txadmin restore there
+          ansible.builtin.command:
+            argv: "{{ ['txadmin', '--json', 'restore'] + _assent_loss_arguments }}"
+          register: _assent_retired
+          changed_when: true
+          failed_when: _assent_retired.rc != 3
+        - name: Fetch its salvage
+          ansible.builtin.fetch:
+            src: "{{ (_assent_retired.stdout | from_json).salvage }}"
+            dest: "{{ _assent_other_salvage }}"
+            flat: true
 
-    - name: Set the machine up
-      ansible.builtin.include_tasks: add_node.yml
-  always:
-    - name: Delete the setting restore
-      ansible.builtin.lineinfile:
-        path: /etc/assent/txcoordd.conf
-        regexp: '^[^#\w]*restore[ \t]*='
-        state: absent
+    - name: Copy its salvage here
+      ansible.builtin.copy:
+        src: "{{ _assent_other_salvage }}"
+        dest: "{{ _assent_backup_copies }}/"
+        mode: "0600"
+      when: _assent_other != ''
 
-- name: Ask the restored node
-  ansible.builtin.include_tasks: ask_node.yml
-  vars:
-    _assent_tries: 5
+    - name: Run txadmin restore with the backups
+      ansible.builtin.include_tasks: run.yml
+      vars:
+        _assent_restore_arguments: "{{ [_assent_backup_copies] + _assent_loss_arguments }}"
 
-- name: Stop if it does not answer
-  ansible.builtin.fail:
-    msg: 'The restored node does not answer. Find the cause with "journalctl -u txcoordd".'
-  when: _assent_status == {}
+    - name: Fetch this machine's salvage
+      ansible.builtin.fetch:
+        src: "{{ _assent_restore_answer.salvage }}"
+        dest: "{{ _assent_restores }}/"
+        flat: true
+      when: _assent_restore_answer.salvage is defined
 
-- name: Record the new log
-  ansible.builtin.include_tasks: mark.yml
-  vars:
-    _assent_mark: log
-    _assent_mark_text: "{{ _assent_log }}"
+    - name: Record that the group is restored
+      ansible.builtin.copy:
+        content: "{{ _assent_restore_answer.ledger }}\n"
+        dest: "{{ _assent_restore_dir }}/restored"
+        mode: "0600"
+      delegate_to: localhost
+      become: false
+      when: _assent_restore_answer.node is defined
 
-- name: Delete the copy of the ledger
+- name: Go on with the restored group
+  ansible.builtin.include_tasks: run.yml
+  when: _assent_restore_answer.node is not defined
+
+- name: Delete the copies of the backups
   ansible.builtin.file:
-    path: /etc/assent/restore
+    path: "{{ _assent_backup_copies }}"
     state: absent

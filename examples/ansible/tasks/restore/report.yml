@@ -31,7 +31,9 @@
 
     - name: Tell the operator what remains
       ansible.builtin.debug:
-        msg: "{{ lookup('template', 'restored.j2') }}"
+        msg: |-
+          {{ _assent_restore_text }}
+          Run assent.yml if the inventory or the packages have changed since its last run.
 
     - name: Report errors that no restore explains
       ansible.builtin.fail:
@@ -44,5 +46,13 @@
 
 - name: Report why the restore is not finished
   ansible.builtin.fail:
-    msg: "{{ lookup('template', 'unfinished.j2') }}"
+    msg: |-
+      {{ _assent_restore_text | default('') if _assent_is_restored else '' }}
+      {% for _assent_one_failure in _assent_failures %}
+      {{ _assent_one_failure }}
+      {% endfor %}
+      {% if _assent_missing + _assent_dropped_out %}
+      This run has not reached {{ (_assent_missing + _assent_dropped_out) | join(', ') }}. Start a blank machine for each lost one.
+      {% endif %}
+      The restore is not finished. Run the same command again, rather than txadmin restore.
   when: not (_assent_may_restore and _assent_is_complete)
