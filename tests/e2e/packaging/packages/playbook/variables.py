@@ -47,11 +47,9 @@ def list_tasks(tasks):
 
 class Playbooks:
     def __init__(self, directory):
-        self.parts = []  # pairs of a place and a task; a template or a file of variables counts as a task
+        self.parts = []  # pairs of a place and a task; a file of variables counts as a task
         for path in sorted(directory.glob("vars*.yml")):
             self.parts.append((path, {"vars": yaml.safe_load(path.read_text())}))
-        for path in sorted(directory.glob("templates/*")):
-            self.parts.append((path, {"template": path.read_text()}))
         for path in [directory / "assent.yml", directory / "restore.yml", *directory.glob("tasks/**/*.yml")]:
             for task in list_tasks(yaml.safe_load(path.read_text())):
                 self.parts.append((f"{path}: {task['name']}", task))
