@@ -29,7 +29,7 @@ static struct candidate *add_candidate(struct ledgers *l)
 {
     struct candidate *c = memory_require(1, sizeof *c, "a ledger");
 
-    LL_APPEND(l->all, c);
+    DL_APPEND(l->all, c);
     return c;
 }
 
@@ -322,7 +322,7 @@ void ledgers_release(struct ledgers *l)
 {
     struct candidate *c, *next;
 
-    LL_FOREACH_SAFE(l->all, c, next)
+    DL_FOREACH_SAFE(l->all, c, next)
     {
         cJSON_Delete(c->salvage);
         backup_release(&c->backup);

@@ -12,7 +12,7 @@
 #include "coordinator/txadmin/setup/setup.h"
 
 struct candidate {
-    struct candidate *next;
+    struct candidate *prev, *next;
     char path[PATH_MAX];   /* "": the log of this machine's running node */
     char origin[PATH_MAX]; /* for people */
     cJSON *salvage;        /* the first line of a salvage; NULL for a backup */

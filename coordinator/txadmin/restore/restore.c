@@ -1,6 +1,8 @@
 /* restore: the steps of txadmin restore, in their order. */
 #include "coordinator/txadmin/restore/restore.h"
 
+#include <assert.h>
+
 #include "coordinator/txadmin/group/join.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
@@ -219,6 +221,7 @@ static enum exit_status restore_group(struct restoration *r)
 
     if (status != EXIT_DONE)
         return status;
+    assert(newest != NULL);
     other = survey_find_other(&r->survey, r->joining.machines.self);
     if (r->arguments.restore.is_dry_run) {
         cJSON_AddStringToObject(r->result, "ledger", newest->origin);
