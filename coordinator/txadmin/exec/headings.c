@@ -3,6 +3,7 @@
  */
 #include "coordinator/txadmin/exec/headings.h"
 
+#include <ctype.h>
 #include <fnmatch.h>
 #include <string.h>
 #include <sys/param.h>
@@ -42,18 +43,17 @@ static void blank_wide_ornaments(char *line)
     }
 }
 
-/* Copies a comment that has one line to itself. Any other token gives an empty text. */
-static void copy_line(const struct token *t, char line[LINE_SIZE])
+/* Copies the token's line that begins at `at`, and returns the beginning of the next, or NULL. */
+static const char *copy_line(const struct token *t, const char *at, char line[LINE_SIZE])
 {
-    const char *end = t->text + t->length;
-    bool is_line = t->kind == TOKEN_LINE_COMMENT ||
-                   (t->kind == TOKEN_BLOCK_COMMENT && memchr(t->text, '\n', t->length) == NULL &&
-                    end[strspn(end, BLANKS)] == '\n');
-    size_t length = is_line && t->begins_line ? MIN(t->length, LINE_SIZE - 1) : 0;
+    size_t rest = t->length - (size_t)(at - t->text);
+    const char *end = memchr(at, '\n', rest);
+    size_t length = end != NULL ? (size_t)(end - at) : rest;
 
-    memcpy(line, t->text, length);
-    line[length] = '\0';
+    memcpy(line, at, MIN(length, LINE_SIZE - 1));
+    line[MIN(length, LINE_SIZE - 1)] = '\0';
     blank_wide_ornaments(line);
+    return end != NULL ? end + 1 : NULL;
 }
 
 static const char *skip_ornaments(const char *text)
@@ -141,54 +141,115 @@ static enum heading read_direction(const char *text)
     return heading;
 }
 
+static bool take_dash(const char **text)
+{
+    return take_word(text, "- ") || take_word(text, "–") || take_word(text, "—");
+}
+
+/* Returns whether the words after "Down migration" name it, as "to drop users" does. A sentence about it, such
+ * as "is not supported", begins no part. */
+static bool is_description(const char *text)
+{
+    static const char *const verbs[] = {"is",   "isn't", "was",   "not",  "cannot",  "can",  "can't", "has",
+                                        "will", "won't", "would", "does", "doesn't", "must", "should"};
+    size_t n = strcspn(text, BLANKS);
+
+    for (size_t i = 0; i < sizeof verbs / sizeof *verbs; i++) {
+        if (strlen(verbs[i]) == n && strncasecmp(verbs[i], text, n) == 0)
+            return false;
+    }
+    return isblank((unsigned char)text[-1]) && isalpha((unsigned char)*text) && !is_sql(text);
+}
+
 static enum heading read_titled(const char *text)
 {
     /* Accept no title after a colon here, because "Rollback: restore the backup" is advice. */
     if (take_word(&text, "rollback") || take_word(&text, "revert") || take_word(&text, "undo"))
         return is_parenthesis(text) ? HEADING_DOWN : HEADING_NONE;
-    if (take_word(&text, "up")) {
-        if (take_word(&text, "migration") || take_word(&text, "- ") || *text == ':' || is_title(text))
+    if (take_word(&text, "upgrade") || take_word(&text, "up")) {
+        if (take_word(&text, "migration") || take_dash(&text) || *text == ':' || is_title(text))
             return HEADING_TITLED_UP;
         return HEADING_NONE;
     }
-    if (!take_word(&text, "down"))
+    if (!take_word(&text, "downgrade") && !take_word(&text, "down"))
         return HEADING_NONE;
-    if (take_word(&text, "migration") && (take_word(&text, "for ") || take_word(&text, "of ")))
+    if (take_word(&text, "migration") && is_description(text))
         return HEADING_DOWN;
+    if (take_dash(&text))
+        return is_sql(text) ? HEADING_NONE : HEADING_DOWN;
     return is_title(text) ? HEADING_DOWN : HEADING_NONE;
 }
 
-static enum heading read_heading(const struct token *t)
+/* Returns the first word for a reversal in the text, or NULL. */
+static const char *find_down_word(const char *text)
 {
-    const struct mark m = mark_read(t);
-    char line[LINE_SIZE];
-    const char *text;
-    enum heading heading;
+    for (; *text != '\0'; text++) {
+        const struct word *w = find_word(text, strcspn(text, ORNAMENTS DIGITS "("));
 
-    if (m.kind == MARK_UP || (m.kind == MARK_FOREIGN_UP && !m.may_be_prose))
-        return HEADING_UP;
-    /* Read "Down migration" as text below, because SQL may follow it in the same line. */
-    if (m.kind == MARK_FOREIGN_DOWN && !m.may_be_prose && m.tool != TOOL_NODE_PG_MIGRATE)
-        return HEADING_DOWN;
-    copy_line(t, line);
-    text = skip_ornaments(line);
-    if (*text == '+')
-        text += strcspn(text, BLANKS);
-    heading = read_direction(text);
-    return heading != HEADING_NONE ? heading : read_titled(text);
+        if (w != NULL && w->heading == HEADING_DOWN)
+            return w->text;
+    }
+    return NULL;
 }
 
-static void take_comment(struct headings *h, const struct token *t)
+static void take_heading(struct headings *h, enum heading heading, unsigned line, const char *series)
 {
-    enum heading heading = read_heading(t);
-
     if (heading == HEADING_DOWN && h->open_line == 0) {
-        h->open_line = t->line;
-        h->is_open_label = memchr(t->text, ':', t->length) != NULL;
+        h->open_line = line;
+        h->open_series = series;
     } else if (heading == HEADING_UP || heading == HEADING_TITLED_UP) {
         /* Below a leading reversal heading, the line may name the file that is reversed. */
         h->has_up |= h->has_work || (heading == HEADING_UP && h->open_line == 0);
         h->mentions_up = true;
+    }
+}
+
+static void take_line(struct headings *h, const char *text, unsigned line)
+{
+    enum heading heading;
+
+    text = skip_ornaments(text);
+    if (*text == '+')
+        text += strcspn(text, BLANKS);
+    heading = read_direction(text);
+    if (heading != HEADING_NONE)
+        take_heading(h, heading, line, strpbrk(text, DIGITS) != NULL ? find_down_word(text) : NULL);
+    else
+        take_heading(h, read_titled(text), line, find_down_word(text));
+}
+
+/* Excludes a block comment with SQL, because a heading in it refers to that SQL. */
+static bool may_have_heading(const struct token *t)
+{
+    const char *end = t->text + t->length;
+    char text[LINE_SIZE];
+
+    if (t->kind != TOKEN_BLOCK_COMMENT)
+        return t->kind == TOKEN_LINE_COMMENT && t->begins_line;
+    for (const char *at = t->text; at != NULL;) {
+        at = copy_line(t, at, text);
+        if (is_sql(text))
+            return false;
+    }
+    return t->begins_line && end[strspn(end, BLANKS)] == '\n';
+}
+
+static void take_comment(struct headings *h, const struct token *t)
+{
+    const struct mark m = mark_read(t);
+    char text[LINE_SIZE];
+    unsigned line = t->line;
+
+    if (m.kind == MARK_UP || (m.kind == MARK_FOREIGN_UP && !m.may_be_prose)) {
+        take_heading(h, HEADING_UP, line, NULL);
+    } else if (m.kind == MARK_FOREIGN_DOWN && !m.may_be_prose && m.tool != TOOL_NODE_PG_MIGRATE) {
+        take_heading(h, HEADING_DOWN, line, NULL);
+    } else if (may_have_heading(t)) {
+        /* This includes the mark "Down migration", because SQL may follow it in the same line. */
+        for (const char *at = t->text; at != NULL; line++) {
+            at = copy_line(t, at, text);
+            take_line(h, text, line);
+        }
     }
 }
 
@@ -201,9 +262,10 @@ static void take_statement(struct headings *h, const struct token *head)
         return;
     if (line != 0 && !h->has_work && h->leading_line == 0) {
         h->leading_line = line;
-        h->begins_as_reversal = !h->is_open_label;
-    } else if (h->has_work && h->later_line == 0) {
-        h->later_line = line;
+        h->series = h->open_series;
+    } else if (line != 0 && h->has_work) {
+        h->later_line = h->later_line != 0 ? h->later_line : line;
+        h->series = h->open_series == h->series ? h->series : NULL;
     }
     h->open_line = 0;
     h->has_work |= !token_is(head, "SET");
@@ -220,9 +282,14 @@ void headings_take_piece(struct headings *h, const struct piece *p, struct lexer
         take_statement(h, p->head);
 }
 
-unsigned headings_find_reversal(const struct headings *h)
+void headings_skip_piece(struct headings *h)
 {
-    if (h->begins_as_reversal && !h->mentions_up)
+    h->open_line = 0;
+}
+
+unsigned headings_find_reversal(const struct headings *h, bool has_marked_parts)
+{
+    if (h->series != NULL && (has_marked_parts || !h->mentions_up))
         return 0;
-    return h->has_up && h->leading_line != 0 ? h->leading_line : h->later_line;
+    return h->has_up && h->leading_line != 0 && !has_marked_parts ? h->leading_line : h->later_line;
 }

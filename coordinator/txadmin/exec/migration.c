@@ -226,7 +226,10 @@ int migration_next(struct migration *m, struct migration_statement *out, struct 
         const struct lexer before = m->lexer;
 
         *out = (struct migration_statement){.piece = split_next(&m->lexer), .prefix = ""};
-        headings_take_piece(&m->parts.headings, &out->piece, before);
+        if (m->parts.is_down)
+            headings_skip_piece(&m->parts.headings);
+        else
+            headings_take_piece(&m->parts.headings, &out->piece, before);
         if (out->piece.kind == PIECE_END)
             return check_end(m, e);
         if (out->piece.kind == PIECE_MARK) {

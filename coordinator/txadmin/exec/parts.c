@@ -196,9 +196,10 @@ int parts_take_statement(struct parts *p, const struct piece *s, struct lexer fr
 
 int parts_take_end(struct parts *p, struct tx_error *e)
 {
-    unsigned line = headings_find_reversal(&p->headings);
+    bool has_marked_parts = (p->up_tools & p->down_tools) != 0 || p->has_foreign_pair;
+    unsigned line = headings_find_reversal(&p->headings, has_marked_parts);
 
-    if (line == 0 || (p->up_tools & p->down_tools) != 0 || p->has_foreign_pair)
+    if (line == 0)
         return TX_OK;
     return err_set(e, TX_EINVAL,
                    "line %u: a Down part begins here, and it would run too. Remove that part, or reword this "

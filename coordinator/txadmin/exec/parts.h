@@ -19,9 +19,9 @@ struct parts {
     enum mark_tool lone_down_tool;
     struct mark doubt; /* leaves open whether the next statement should run */
     unsigned doubt_line;
-    unsigned down_tools;      /* a bit for each tool whose MARK_DOWN has been passed */
-    bool has_foreign_pair;    /* all marks of a foreign tool have been passed */
-    struct headings headings; /* count only in a script without a complete pair of one tool's marks */
+    unsigned down_tools;   /* a bit for each tool whose MARK_DOWN has been passed */
+    bool has_foreign_pair; /* all marks of a foreign tool have been passed */
+    struct headings headings;
 };
 
 /* Each returns TX_EINVAL if the script is refused; the message has the line and the remedy. */

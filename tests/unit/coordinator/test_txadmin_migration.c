@@ -53,8 +53,8 @@ TEST(runs_the_work)
         {"-- migrate:up\na '\n-- migrate:down\n';\n-- migrate:downsize\nb; -- migrate:down\nc",
          "a '\n-- migrate:down\n'|b|c|"},
         {"a\n  -- +goose Down\nb", "a\n  -- +goose Down\nb|"},
-        {"-- +migrate Up\na;\n-- -- +migrate Down\nb;\n-- +migrate  Down now\nc", "a|b|"},
-        {"-- migrate:up -- note\na;\n-- -- migrate:down\nb;\n-- migrate:down -- note\nc", "a|b|"},
+        {"-- +migrate Up\na; b;\n-- -- +migrate Down\n-- +migrate  Down now\nc", "a|b|"},
+        {"-- migrate:up -- note\na; b;\n-- -- migrate:down\n-- migrate:down -- note\nc", "a|b|"},
         {"--+goose up\na;\n--  +goose DOWN \nb", "a|"},
         {"-- +goose Up\n-- +migrate Up\na;\n-- +migrate Down\n-- +goose Down\nb", "a|"},
         {"SET a = 1;\n-- +migrate Up\nb;\n  -- +migrate Down\n", "SET a = 1|b|"},
@@ -114,6 +114,11 @@ TEST(refuses_a_pair_of_plain_headings)
         "-- migrate:up\na;\n-- migrate:downgrade\nb",
         "-- Down: removes it\na;\n-- Down\nb",
         "-- Rollback:\na;\n-- Down\nb",
+        "-- Rollback\na;\n-- Down\nb",
+        "-- Rollback\na;\n-- Rollback\nb",
+        "-- Rollback:\na;\n-- Rollback:\nb",
+        "-- Rollback (see below)\na;\n-- Down: users\nb",
+        "\n\n-- Rollback\nb;\n-- Upgrade: users\na",
     };
 
     for (size_t i = 0; i < sizeof scripts / sizeof *scripts; i++) {
@@ -193,6 +198,41 @@ TEST(refuses_a_reversal_heading_below_work)
         assert_after_each_up(headings[i], "line 3: a Down part", true);
 }
 
+TEST(refuses_a_titled_heading_or_a_banner_below_work)
+{
+    static const char *const headings[] = {
+        "-- Down migration to drop users",
+        "-- Down migration drops the table",
+        "-- Down - users",
+        "-- Down – users",
+        "-- Downgrade: users",
+        "/* Down\n */",
+    };
+
+    for (size_t i = 0; i < sizeof headings / sizeof *headings; i++)
+        assert_after_each_up(headings[i], "line 3: a Down part", true);
+    assert_after_each_up("/*\n * Down\n */", "line 4: a Down part", true);
+    assert_after_each_up("/*****\r\n * Down *\r\n * Drops the table.\r\n *****/\r", "line 4: a Down part",
+                         true);
+}
+
+TEST(refuses_a_heading_below_the_work_of_a_marked_up_part)
+{
+    static const char *const scripts[] = {
+        "-- +goose Up\na;\n-- Rollback\nb;\n-- +goose Down\nc",
+        "-- migrate:up\na;\n-- Down\nb;\n-- migrate:down\n",
+        "-- +migrate Down\nc;\n-- +migrate Up\na;\n-- Rollback\nb",
+        "-- Up Migration\na;\n-- Down\nb;\n-- Down Migration",
+        "-- Up\na;\n-- Down\nb;\n-- //@UNDO",
+        "-- +migrate Up\na;\n-- -- +migrate Down\nb;\n-- +migrate Down\nc",
+    };
+
+    for (size_t i = 0; i < sizeof scripts / sizeof *scripts; i++) {
+        if (strstr(run(scripts[i], true), ": a Down part begins here") == NULL)
+            fail_msg("%s gives %s", scripts[i], run(scripts[i], true));
+    }
+}
+
 TEST(takes_sentences_and_commented_sql_for_no_heading)
 {
     static const char *const comments[] = {
@@ -210,6 +250,9 @@ TEST(takes_sentences_and_commented_sql_for_no_heading)
         "-- up/down",
         "-- Rollback 不可",
         "-- Downtime: none",
+        "-- Down-sample the rows",
+        "-- Down - DROP TABLE t;",
+        "-- Downgrade: DROP TABLE t;",
         "-- Down (or up) by ten",
         "-- Down (see the",
         "-- ROLLBACK;",
@@ -240,11 +283,13 @@ TEST(takes_other_ups_and_downs_for_comments)
         "-- Up\na;\n-- Down to ten\nb",
         "-- Up 10 %\na;\n-- Down 10 %\nb",
         "-- Up\na; -- down\nb",
-        "-- +goose Up\n-- Up\na;\n-- Down\nb;\n-- +goose Down\nc",
-        "-- +migrate Down\nc;\n-- +migrate Up\na;\n-- Rollback\nb",
+        "-- +goose Up\n-- Revert\na; b;\n-- +goose Down\nc",
+        "-- +goose Up\n-- Undo 2\na;\n-- Undo 1\nb;\n-- +goose Down\nc",
+        "-- +goose Up\na; b;\n-- Rollback\n-- +goose Down\nc",
+        "-- +migrate Down\nc;\n-- Rollback\nd;\n-- +migrate Up\na; b",
+        "-- +goose Up\na;\n-- +goose Down\n-- Undo\nc;\n-- +goose Up\nb",
         "-- migrate:up\na; b;\n-- migrate:down\n-- Rollback\nc",
-        "-- Up Migration\n-- Up\na;\n-- Down\nb;\n-- Down Migration",
-        "-- Up\na;\n-- Down\nb;\n-- //@UNDO",
+        "-- Up Migration\n-- Revert\na; b;\n-- Down Migration",
         "-- Up: adds a column\n-- Down: removes it\na; b",
     };
 
@@ -260,7 +305,8 @@ TEST(runs_a_script_that_is_only_a_reversal)
         "-- Revert\nBEGIN; a; b; COMMIT",
         "-- Undo 2\na;\n-- Undo 1\nb",
         "-- Rollback\n-- Reverses:\n-- 001_up\na; b",
-        "-- Down migration for users\na;\n-- Rollback\nb",
+        "-- Down migration for users\na;\n-- Down migration for orders\nb",
+        "-- Down: users\na;\n-- Down: orders\nb",
     };
 
     for (size_t i = 0; i < sizeof scripts / sizeof *scripts; i++)
