@@ -1,12 +1,26 @@
+- name: Read the mode of TLS
+  ansible.builtin.command: txadmin settings /etc/assent/{{ _assent_item }}
+  loop: [txcoordd.conf, txagentd.conf, group.env]
+  loop_control:
+    loop_var: _assent_item
+  register: _assent_tls_files
+  changed_when: false
+  failed_when: false # group.env may be missing, and a daemon reports a mistake in its own file
+  no_log: true
+
 # The daemons and txadmin refuse these lines, which were valid in 0.12.0.
 - name: Remove the mode off of TLS from the settings
   ansible.builtin.lineinfile:
     path: /etc/assent/{{ _assent_item }}
-    regexp: '^[ \t]*(tls|(export[ \t]+)?ASSENT_TLS)[ \t]*=[ \t]*["'']?off\b'
+    regexp: '^[^#\w]*(tls|(export )?ASSENT_TLS)[ \t]*='
     state: absent
   loop: [txcoordd.conf, txagentd.conf, group.env]
   loop_control:
     loop_var: _assent_item
+    index_var: _assent_index
+  when: >-
+    _assent_tls_files.results[_assent_index].stdout_lines | default([])
+    | intersect(['tls = off', 'ASSENT_TLS = off', 'export ASSENT_TLS = off']) != []
 
 - name: Start the daemons
   ansible.builtin.systemd:
