@@ -8,14 +8,17 @@
 #include "coordinator/admin/finding.h"
 
 #define MANUAL "\"The daily backup\" in operations/backup.md in the manual"
+#define UNCONFIRMED "none until the restore is confirmed" /* the longest description */
 
-static const char *describe(const struct group_backup *backup, char *out, size_t size)
+static const char *describe(const struct group_backup *backup, const struct ledger *l, char *out, size_t size)
 {
     const time_t when = (time_t)backup->time_s;
     struct tm tm;
 
     if (!backup->is_on)
         return "off";
+    if (ledger_awaits_confirmation(l))
+        return UNCONFIRMED;
     if (when == 0 || gmtime_r(&when, &tm) == NULL || strftime(out, size, "%Y-%m-%d %H:%M UTC", &tm) == 0)
         return "none since its start";
     return out;
@@ -23,7 +26,8 @@ static const char *describe(const struct group_backup *backup, char *out, size_t
 
 void doctor_check_backups(const struct admin_request *rq, cJSON *findings)
 {
-    char list[PEER_NODES * sizeof ", node 65535: 2000-01-01 00:00 UTC"] = "", date[32];
+    char list[PEER_NODES * sizeof(", node 65535: " UNCONFIRMED)] = "", date[32];
+    const struct ledger *l = leader_ledger(rq->with->leader);
     bool is_any_on = false;
     size_t n, at = 0;
     const struct group_node *nodes = group_nodes(rq->with->group, &n);
@@ -40,7 +44,7 @@ void doctor_check_backups(const struct admin_request *rq, cJSON *findings)
                         "node %" PRIu64 " cannot take its backup: %s", node->id, backup->error);
         else
             at += (size_t)snprintf(list + at, sizeof list - at, "%snode %" PRIu64 ": %s", at > 0 ? ", " : "",
-                                   node->id, describe(backup, date, sizeof date));
+                                   node->id, describe(backup, l, date, sizeof date));
     }
     if (!is_any_on) {
         /* Only a note, because the operator may take backups in another way. */

@@ -24,7 +24,6 @@ struct store {
     const char *directory;
     char dated_name[DATED_NAME_SIZE];
     struct backup fresh;
-    struct backup outdated; /* the backup from before a restore that must be kept; an empty file: none */
 };
 
 static const char *store_path(const struct store *s, const char *name, char out[PATH_MAX])
@@ -55,30 +54,6 @@ static int load(const struct store *s, const char *name, struct backup *b, struc
 
 /* Writing */
 
-/* Checks that the new backup may take this name. Accepts a damaged file, but refuses an unreadable one, which
- * may be a good backup. */
-static int check_name(struct store *s, const char *name, struct tx_error *e)
-{
-    bool is_new_log = false;
-    struct backup old;
-    int rc = load(s, name, &old, e);
-
-    if (rc == TX_ENOTFOUND || rc == TX_ECORRUPT)
-        rc = TX_OK;
-    else if (rc == TX_OK && old.group != s->fresh.group)
-        rc = err_set(e, TX_EREFUSED,
-                     "%s belongs to another group. If the group has lost its data, restore that backup. "
-                     "Otherwise move all files out of the directory",
-                     name);
-    else if (rc == TX_OK && backup_check_successor(&old, &s->fresh, &is_new_log, e) != TX_OK)
-        rc = err_wrap(e, e->code, "%s", name);
-    if (is_new_log && s->outdated.file.len == 0)
-        s->outdated = old;
-    else
-        backup_release(&old);
-    return rc;
-}
-
 /* Fills the open temporary file `part`, and renames it. */
 static int finish_file(FILE *f, const char *part, const char *path, const struct buf *file, struct tx_error *e)
 {
@@ -104,23 +79,71 @@ static int write_copy(const struct store *s, const char *path, const struct buf 
     return rc;
 }
 
-/* Checks both names, and copies a backup from before a restore. If the group was restored from an older
- * backup, that one has decisions that no later backup has. */
-static int prepare_names(struct store *s, const char *newest, struct tx_error *e)
+static bool has_content(const struct store *s, const char *name, const struct buf *file)
 {
-    char kept[PATH_MAX];
-    int rc = check_name(s, BACKUP_FILE_NEWEST, e);
+    struct tx_error ignored;
+    struct backup b;
+    bool is_equal = load(s, name, &b, &ignored) == TX_OK && b.file.len == file->len &&
+                    memcmp(b.file.data, file->data, file->len) == 0;
+
+    backup_release(&b);
+    return is_equal;
+}
+
+/* Copies a backup of another log aside, unless an earlier attempt has. It may have decisions that no later
+ * backup has. */
+static int keep_copy(const struct store *s, const struct buf *file, struct tx_error *e)
+{
+    char name[NAME_MAX + 1], path[PATH_MAX];
+
+    for (unsigned n = 1;; n++) {
+        snprintf(name, sizeof name, BACKUP_FILE_NEWEST BACKUP_FILE_KEPT_SUFFIX, n);
+        if (access(store_path(s, name, path), F_OK) != 0)
+            return write_copy(s, path, file, e);
+        if (has_content(s, name, file))
+            return TX_OK;
+    }
+}
+
+/* Keeps a copy of a newer backup too. The node has caught up, so the group has gone back, as after a start from
+ * old images. Once its log has grown past that backup, nothing would show the difference. */
+static int check_successor(const struct store *s, const char *name, const struct backup *old,
+                           struct tx_error *e)
+{
+    bool is_new_log = false;
+    struct tx_error copy_error;
+    int rc = backup_check_successor(old, &s->fresh, &is_new_log, e);
 
     if (rc == TX_OK)
-        rc = check_name(s, s->dated_name, e);
-    if (rc != TX_OK || s->outdated.file.len == 0)
-        return rc;
-    rc = backup_file_name_kept(newest, kept, e);
-    return rc == TX_OK ? write_copy(s, kept, &s->outdated.file, e) : rc;
+        return is_new_log ? keep_copy(s, &old->file, e) : TX_OK;
+    if (rc == TX_EREFUSED && old->point == NULL && keep_copy(s, &old->file, &copy_error) != TX_OK)
+        return err_set(e, copy_error.code, "%s is newer than the node's ledger. Copy it elsewhere: %s", name,
+                       copy_error.msg);
+    return err_wrap(e, rc, "%s", name);
+}
+
+/* Checks that the new backup may take this name. Accepts a damaged file, but refuses an unreadable one, which
+ * may be a good backup. */
+static int check_name(const struct store *s, const char *name, struct tx_error *e)
+{
+    struct backup old;
+    int rc = load(s, name, &old, e);
+
+    if (rc == TX_ENOTFOUND || rc == TX_ECORRUPT)
+        rc = TX_OK;
+    else if (rc == TX_OK && old.group != s->fresh.group)
+        rc = err_set(e, TX_EREFUSED,
+                     "%s belongs to another group. If the group has lost its data, restore that backup. "
+                     "Otherwise move all files out of the directory",
+                     name);
+    else if (rc == TX_OK)
+        rc = check_successor(s, name, &old, e);
+    backup_release(&old);
+    return rc;
 }
 
 /* Checks under the lock, so that no other process can store a newer backup in between. */
-static int write_newest(struct store *s, struct tx_error *e)
+static int write_newest(const struct store *s, struct tx_error *e)
 {
     char part[PATH_MAX], path[PATH_MAX];
     FILE *f = backup_file_open_part(store_path(s, NEWEST_PART, part));
@@ -128,9 +151,11 @@ static int write_newest(struct store *s, struct tx_error *e)
 
     if (f == NULL)
         return fail_on_file("write", part, e);
-    rc = prepare_names(s, store_path(s, BACKUP_FILE_NEWEST, path), e);
+    rc = check_name(s, BACKUP_FILE_NEWEST, e);
     if (rc == TX_OK)
-        rc = finish_file(f, part, path, &s->fresh.file, e);
+        rc = check_name(s, s->dated_name, e);
+    if (rc == TX_OK)
+        rc = finish_file(f, part, store_path(s, BACKUP_FILE_NEWEST, path), &s->fresh.file, e);
     else
         unlink(part);
     fclose(f);
@@ -231,6 +256,5 @@ int backup_dir_store(const char *directory, const char *date, const struct buf *
     if (rc == TX_OK)
         rc = prune(&s, e);
     backup_release(&s.fresh);
-    backup_release(&s.outdated);
     return rc;
 }

@@ -15,9 +15,9 @@ enum {
 };
 
 /* Creates the directory if it is missing, stores the backup `file` under both names, and deletes the dated
- * files that are no longer needed. It keeps a copy of a backup from before a restore.
+ * files that are no longer needed. It keeps one copy of a backup that is from before a restore, or newer.
  *
- * TX_EREFUSED, and no file has changed: a name has a newer backup, or another group's. TX_EIO, TX_EPROTO,
+ * TX_EREFUSED, and no file is replaced: a name has a newer backup, or another group's. TX_EIO, TX_EPROTO,
  * TX_ENOMEM. Messages name files without the directory. */
 int backup_dir_store(const char *directory, const char *date, const struct buf *file, struct tx_error *e);
 

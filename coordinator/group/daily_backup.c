@@ -18,6 +18,7 @@ enum {
     PAUSE_FACTOR = 5,
     RETRY_LIMIT_MS = 60000, /* the pause after a failure doubles up to this */
     STUCK_MS = 60000,       /* a backup that runs this long is reported as failed until it ends */
+    WAIT_LIMIT_MS = 300000, /* a backup that cannot begin for this long is reported as failed */
     STOP_WAIT_S = 1,
 };
 
@@ -63,6 +64,22 @@ static void report_failure(struct daily_backup *b, const char *cause)
     log_line(LOG_WARN, "backup_failed", "directory=\"%s\" error=\"%s\"", b->directory, cause);
     strcpy(b->report.error, error);
     group_set_own_backup(b->group, &b->report);
+}
+
+static void clear_failure(struct daily_backup *b)
+{
+    if (*b->report.error == '\0')
+        return;
+    *b->report.error = '\0';
+    group_set_own_backup(b->group, &b->report);
+}
+
+static void note_waiting(struct daily_backup *b, uint64_t now)
+{
+    if (b->overdue_ms == 0)
+        b->overdue_ms = now + WAIT_LIMIT_MS;
+    if (now >= b->overdue_ms)
+        report_failure(b, "the node has not caught up with a leader for five minutes. Check txadmin node list");
 }
 
 static void plan_retry(struct daily_backup *b, uint64_t now, const char *cause)
@@ -165,9 +182,17 @@ static void on_tick(uv_timer_t *timer)
     if (now < b->not_before_ms || strcmp(today, b->date) == 0)
         return;
     replog_get_status(b->replog, &log);
-    if (!has_caught_up(b, &log))
+    if (!has_caught_up(b, &log)) {
+        note_waiting(b, now);
         return;
+    }
     b->target_term = 0;
+    b->overdue_ms = 0;
+    /* Leave the files alone, because the restore may be a rehearsal, or from the wrong file. */
+    if (ledger_awaits_confirmation(leader_ledger(b->leader))) {
+        clear_failure(b);
+        return;
+    }
     strcpy(b->date, today);
     begin_job(b, now, log.applied_index);
 }

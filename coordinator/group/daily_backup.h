@@ -1,9 +1,10 @@
 /* daily_backup: decides when the node backs its own ledger up, and reports the result to the group.
  *
  * A backup is due at the start, on each new day, after a restore, and after a change of keys or resources. It
- * waits until the node has caught up with a leader. The event loop only copies the ledger, as for a snapshot.
- * A thread of its own writes the files, and not one of libuv's: the directory may be a network mount, and a
- * hang there must delay neither the log's writes nor the node's exit. */
+ * waits until the node has caught up with a leader, and until a restore is confirmed. The event loop only
+ * copies the ledger, as for a snapshot. A thread of its own writes the files, and not one of libuv's: the
+ * directory may be a network mount, and a hang there must delay neither the log's writes nor the node's exit.
+ */
 #ifndef ASSENT_GROUP_DAILY_BACKUP_H
 #define ASSENT_GROUP_DAILY_BACKUP_H
 
@@ -25,6 +26,7 @@ struct daily_backup {
     struct backup_job *job;          /* the backup that the thread is writing; NULL: none */
     char date[BACKUP_DIR_DATE_SIZE]; /* the day of the last attempt; "": a backup is due in any case */
     uint64_t not_before_ms;          /* by uv_now() */
+    uint64_t overdue_ms;             /* when the wait for a leader becomes a failure; 0: no backup waits */
     unsigned retry_ms;               /* the pause after the last failure; 0: the last attempt succeeded */
     /* The index that this node must apply before the next backup, and the term of the leader that named it. */
     uint64_t target_index, target_term;

@@ -36,7 +36,7 @@ FILE *backup_file_open_part(const char *path)
 int backup_file_name_kept(const char *path, char out[PATH_MAX], struct tx_error *e)
 {
     for (unsigned n = 1; n == 1 || access(out, F_OK) == 0; n++) {
-        if (snprintf(out, PATH_MAX, "%s.before-restore-%u", path, n) >= PATH_MAX)
+        if (snprintf(out, PATH_MAX, "%s" BACKUP_FILE_KEPT_SUFFIX, path, n) >= PATH_MAX)
             return err_set(e, TX_EINVAL, "the file's path is too long");
     }
     return TX_OK;

@@ -9,6 +9,8 @@
 
 /* The newest backup in a node's backup_dir */
 #define BACKUP_FILE_NEWEST "assent.backup"
+/* Appended to a backup's name, with a number from 1 on, this names a copy from before a restore. */
+#define BACKUP_FILE_KEPT_SUFFIX ".before-restore-%u"
 /* Appended to a node's data_dir, this is the default of its backup_dir. */
 #define BACKUP_FILE_DIR_SUFFIX ".backups"
 

@@ -159,12 +159,21 @@ TEST(test_a_hung_directory_delays_neither_the_log_nor_the_exit)
     world_process_stop(node[1].process);
 }
 
-TEST(test_a_restore_keeps_the_backup_from_before_it)
+TEST(test_a_restore_changes_no_file_until_it_is_confirmed)
 {
     char path[WORLD_PATH_SIZE];
 
-    assert_true(succeeds("cp named/assent.backup before"));
+    assert_true(succeeds("cp named/assent.backup before; cksum named/* >sums"));
     world_node_restore(kit.world, node[1].process, 1, in_world("first", path));
+    poll(NULL, 0, 1000); /* gives the node time for the mistake */
+    assert_true(succeeds("cksum named/* | diff sums -"));
+    assert_true(monitored_value(&node[1], FAILING) == 0);
+    kit_await_admin(&kit, DOCTOR, DONE, "node 1: none until the restore is confirmed");
+}
+
+TEST(test_a_confirmed_restore_keeps_the_backup_from_before_it)
+{
+    kit_assert_admin(&kit, WORLD_ARGS("confirm-restore", "--yes"), DONE, "Confirmed");
     world_process_await(node[1].process, SUCCESS, PATIENCE_MS);
     assert_true(
         succeeds("cd named; cmp ../before assent.backup.before-restore-1; ! cmp ../before assent.backup"));

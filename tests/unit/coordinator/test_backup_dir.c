@@ -12,6 +12,7 @@ enum { GROUP = 7, OTHER_GROUP = 8 };
 
 static char dir[256];
 static struct tx_error e;
+static bool is_restored; /* store() takes the ledger of a restored group */
 
 /* Runs the commands in the directory, and returns their output as one line. */
 static const char *run(const char *commands)
@@ -37,10 +38,14 @@ static const char *list_dates(void)
 static int store(uint64_t group, uint64_t index, const char *date)
 {
     struct ledger *l = ledger_new(group);
+    const struct record restore = {.type = RECORD_OLD_IMAGE, .at_ms = 1800000000000};
+    struct ledger_result result;
     struct buf file;
     int rc;
 
     assert_non_null(l);
+    if (is_restored)
+        assert_int_equal(ledger_apply(l, index, &restore, &result), 0);
     buf_init(&file);
     backup_make(l, index, &file);
     rc = backup_dir_store(dir, date, &file, &e);
@@ -64,6 +69,7 @@ FIXTURE(set_up)
 {
     snprintf(dir, sizeof dir, "%s/backup-dir-XXXXXX", getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/tmp");
     assert_non_null(mkdtemp(dir));
+    is_restored = false;
 }
 
 FIXTURE(tear_down)
@@ -118,7 +124,20 @@ TEST(test_a_newer_backup_stays_under_either_name)
     assert_non_null(strstr(e.msg, "assent.backup: this backup is newer"));
     run("rm assent.backup");
     assert_int_equal(store(GROUP, 8, "2020-01-01"), TX_EREFUSED);
-    assert_string_equal(run("ls"), "daily-2020-01-01.backup");
+    assert_string_equal(run("ls"), "assent.backup.before-restore-1 daily-2020-01-01.backup");
+}
+
+TEST(test_one_copy_of_a_newer_backup_outlasts_the_growing_log)
+{
+    char newer[1024];
+
+    assert_int_equal(store(GROUP, 9, "2020-01-01"), TX_OK);
+    strcpy(newer, run("cksum <assent.backup"));
+    assert_int_equal(store(GROUP, 7, "2020-01-01"), TX_EREFUSED);
+    assert_int_equal(store(GROUP, 8, "2020-01-01"), TX_EREFUSED);
+    assert_int_equal(store(GROUP, 10, "2020-01-01"), TX_OK);
+    assert_string_equal(run("ls"), "assent.backup assent.backup.before-restore-1 daily-2020-01-01.backup");
+    assert_string_equal(run("cksum <assent.backup.before-restore-1"), newer);
 }
 
 TEST(test_another_groups_backup_is_neither_replaced_nor_deleted)
@@ -132,20 +151,36 @@ TEST(test_another_groups_backup_is_neither_replaced_nor_deleted)
                                       "2020-01-07 2020-01-08");
 }
 
-TEST(test_a_failed_write_changes_nothing)
+static void assert_write_fails(rlim_t limit_bytes)
 {
     struct rlimit usual;
-    char before[1024];
     int rc;
 
-    store_days(2020, 7, 1);
-    strcpy(before, run("cksum *"));
     signal(SIGXFSZ, SIG_IGN);
     assert_int_equal(getrlimit(RLIMIT_FSIZE, &usual), 0);
-    assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){10, usual.rlim_max}), 0);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){limit_bytes, usual.rlim_max}), 0);
     rc = store(GROUP, 8, "2020-01-08");
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &usual), 0);
     assert_int_equal(rc, TX_EIO);
     assert_string_equal(e.msg, "cannot write assent.backup: File too large");
+}
+
+TEST(test_a_failed_write_changes_nothing)
+{
+    char before[1024];
+
+    store_days(2020, 7, 1);
+    strcpy(before, run("cksum *"));
+    assert_write_fails(10);
     assert_string_equal(run("cksum *"), before);
+}
+
+/* The restored ledger is larger, so only the copy of the old one fits. */
+TEST(test_failed_writes_after_a_restore_make_one_copy)
+{
+    store_days(2020, 1, 1);
+    is_restored = true;
+    for (unsigned attempt = 0; attempt < 2; attempt++)
+        assert_write_fails(strtoul(run("wc -c <assent.backup"), NULL, 10));
+    assert_string_equal(run("ls"), "assent.backup assent.backup.before-restore-1 daily-2020-01-01.backup");
 }
