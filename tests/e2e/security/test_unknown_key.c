@@ -43,7 +43,7 @@ static void lose_data(void)
     snprintf(away, sizeof away, "%s/coordinator.away", world_dir(world));
     world_process_kill(coordinator);
     assert_int_equal(rename(data, away), 0);
-    world_process_start_ready(coordinator, NULL);
+    world_process_start(coordinator, NULL);
 }
 
 /* The new group knows only the keys in its node's keys file. */
@@ -69,6 +69,9 @@ TEST(test_a_lost_data_directory)
     assert_int_equal(txn_begin(client, &t, &e), TX_OK);
     assert_status_as("late_ops", DONE, "leader");
     lose_data();
+    world_process_await(agent, "it has no data", LINE_MS);
+    assert_status_as("late_ops", DENIED, "mount its disk or restore a backup");
+    world_process_await_ready(coordinator); /* the operator creates a new group all the same */
     world_process_await(agent, lost, LINE_MS);
     assert_false(world_process_logged(agent, "txadmin key add"));
     if (tx_client_outcome(client, txn_id(t), &outcome, &e) != TX_EDENIED || strstr(e.msg, lost) == NULL)
