@@ -142,12 +142,12 @@ static void restart_begin(struct leader *ld)
 
 static void restart_clear(struct leader *ld, bool notify)
 {
-    struct survivor *s = ld->restart->survivors, *next;
+    struct survivor *s, *next;
 
     (void)notify;
-    HASH_CLEAR(hh, ld->restart->survivors);
-    for (; s != NULL; s = next) {
-        next = s->hh.next;
+    HASH_ITER(hh, ld->restart->survivors, s, next)
+    {
+        HASH_DEL(ld->restart->survivors, s);
         free(s);
     }
 }

@@ -12,6 +12,7 @@
 #include "coordinator/txadmin/form.h"
 #include "coordinator/txadmin/output.h"
 #include "coordinator/txadmin/request.h"
+#include "coordinator/txadmin/setup/setup.h"
 #include "coordinator/txadmin/table.h"
 #include "libtx/client/requests/servers.h"
 #include "libtx/shared/net/server_list.h"
@@ -371,6 +372,7 @@ enum exit_status cmd_node(const struct arguments *a)
         {"replace", " OLD_ID NEW_ID PEER_ADDRESS", 4, 4, run_node_replace},
         {NULL, NULL, 0, 0, NULL},
     };
+    enum exit_status status;
 
     if (a->wait && strcmp(a->operands[0], "list") != 0) {
         complain("--wait applies only to node list");
@@ -384,5 +386,8 @@ enum exit_status cmd_node(const struct arguments *a)
         complain("--create applies only to node form");
         return EXIT_USAGE;
     }
-    return action_run(a, "node", actions);
+    status = action_run(a, "node", actions);
+    if (status == EXIT_DONE && (a->create || strcmp(a->operands[0], "init") == 0))
+        setup_cancel_planned_group(a);
+    return status;
 }

@@ -270,6 +270,9 @@ int setup_start_coordinator(const struct setup *s, bool restart, struct tx_error
 /* Records that the node is new, until setup_create_group() has succeeded, even in a later run. */
 int setup_plan_group(const struct setup *s, struct tx_error *e);
 bool setup_is_group_planned(const struct setup *s);
+/* Call this after another command has created a group. An unfinished setup of this machine would otherwise
+ * create a second one if the data is ever lost. */
+void setup_cancel_planned_group(const struct arguments *a);
 /* If that is planned, creates the group on the running coordinator. Any other empty node has lost its data, and
  * must wait for the operator. Prints any error. */
 enum exit_status setup_create_group(const struct setup *s, const struct arguments *node);

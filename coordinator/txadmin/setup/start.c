@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "coordinator/txadmin/credentials.h"
 #include "coordinator/txadmin/key_delivery.h"
 #include "coordinator/txadmin/list.h"
 #include "coordinator/txadmin/output.h"
@@ -174,6 +175,16 @@ int setup_plan_group(const struct setup *s, struct tx_error *e)
 bool setup_is_group_planned(const struct setup *s)
 {
     return setup_has_file(s, NEW_GROUP_FILE);
+}
+
+void setup_cancel_planned_group(const struct arguments *a)
+{
+    struct security_options options = {.keys = a->keys};
+    char path[PATH_MAX];
+
+    if (security_environment(&options, NULL) == TX_OK &&
+        unlink(credentials_path(&options, NEW_GROUP_FILE, path)) == 0)
+        (void)durable_try_sync_name(path);
 }
 
 enum exit_status setup_create_group(const struct setup *s, const struct arguments *node)

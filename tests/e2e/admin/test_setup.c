@@ -219,6 +219,20 @@ TEST(test_a_node_with_chosen_addresses_waits_after_it_has_lost_its_disk)
         0, "mount its disk or restore a backup\nwaits");
 }
 
+TEST(test_an_unfinished_setup_creates_no_group_after_node_init)
+{
+    assert_command(
+        "unset ASSENT_COORDINATORS; export ASSENT_KEYS=$PWD/cut/keys ASSENT_IDENTITY=$PWD/cut/ops.key;"
+        "trap 'kill $(cat cut/tx*d.pid)' EXIT; mkdir -m 700 cut;"
+        "echo \"listen = ipc://$PWD/cut.sock\" >cut/txcoordd.conf;"
+        "run() { txadmin setup --directory cut --agent-listen none \"$@\"; };"
+        "run --applications app --database \"a postgresql $A user=postgres\" --print-sql >/dev/null;"
+        "txcoordd --config cut/txcoordd.conf 2>cut.log & txadmin --timeout 30s node init;"
+        "kill $!; wait $!; mv cut/data cut.disk;"
+        "run && exit 9; test ! -e cut/data/meta; echo waits",
+        0, "mount its disk or restore a backup\nwaits");
+}
+
 TEST(test_a_second_run_adds_a_database)
 {
     world_sql(kit.bank[1], "SET GLOBAL general_log_file = 'general.log', GLOBAL general_log = ON");
