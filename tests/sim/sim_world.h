@@ -2,6 +2,7 @@
 #ifndef ASSENT_SIM_WORLD_H
 #define ASSENT_SIM_WORLD_H
 
+#include "libtx/shared/protocol/protocol.h"
 #include "libtx/shared/protocol/standing.h"
 #include "tests/sim/sim.h"
 

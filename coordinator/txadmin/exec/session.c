@@ -46,7 +46,7 @@ static int exec_on(struct runner *r, const struct plan_targets *on, const char *
 /* Runs each target's own statement, and frees it. NULL skips the target. */
 static int exec_each(struct runner *r, const struct plan_targets *on, char **texts, struct tx_error *e)
 {
-    struct txn_typed_statement statements[BRANCH_LIMIT];
+    struct txn_typed_statement statements[BRANCH_LIMIT] = {0};
     const size_t n_targets = on->n;
     size_t n = 0;
     int rc;
