@@ -7,8 +7,11 @@ _assent_restore_dir: "{{ _assent_restores }}/{{ _assent_restore_plan.name | defa
 _assent_is_restored: "{{ (_assent_restore_dir ~ '/restored') is file }}"
 # On the first machine, until it leads
 _assent_backup_copies: /etc/assent/restore-backups
-# Only the first machine gets these, and only until it leads. Without them, txadmin never restores.
-_assent_loss_arguments: "{{ ['--lost', _assent_restore_plan.lost | join(',')] }}"
+# Only the first machine gets these, and only until it leads. Without them, txadmin never restores. The playbook
+# may say --yes, because it has looked for each machine's data and backup.
+_assent_loss_arguments: "{{ ['--yes', '--lost', _assent_restore_plan.lost | join(',')] }}"
+# txadmin refuses a directory without a ledger.
+_assent_backup_arguments: "{{ [_assent_backup_copies] if _assent_copied_ledgers.matched > 0 else [] }}"
 
 _assent_dropped_out: "{{ _assent_machines | reject('in', ansible_play_hosts + _assent_missing) | list }}"
 _assent_may_restore: "{{ _assent_may_change and not _assent_is_finished and _assent_dropped_out == [] }}"

@@ -184,6 +184,7 @@ static const struct command commands[] = {
      "Run it once on each machine, on a survivor first. The first run restores the newest ledger: the\n"
      "survivor's log, the machine's daily backup, or a BACKUP, which is a file or a directory of them.\n"
      "It needs --lost, with which you confirm that those machines stay off for good. The other runs join.\n"
+     "With --yes you confirm that lost machines that are up have no data, and no other backups.\n"
      "It restarts no agent, deletes no data, never restores twice, and goes on if you repeat it.\n"
      "The exit status is 3 if it leaves something to you. See the manual's operations/lost-majority.md.\n"
      "\n"

@@ -140,7 +140,8 @@ static bool print_failed_checks(const cJSON *answer, const char *own, uint64_t *
 
 /* Repeats the test until the agent answers, because a new agent may still be connecting to the leader.
  * Returns false if a request fails or the time runs out. */
-static bool test_resource(const struct arguments *a, const char *resource, const char *own, uint64_t *failed)
+static bool test_resource(const struct arguments *a, const char *resource, const char *own,
+                          const char *next_step, uint64_t *failed)
 {
     uint64_t deadline_ms = clock_now_ms() + a->timeout_ms;
 
@@ -157,9 +158,7 @@ static bool test_resource(const struct arguments *a, const char *resource, const
             return true;
         poll(NULL, 0, RETEST_PAUSE_MS);
     } while (clock_now_ms() < deadline_ms);
-    complain(
-        "%s: this machine's agent does not answer. Check the log of txagentd, restart it, and run setup again",
-        resource);
+    complain("%s: this machine's agent does not answer. Check the log of txagentd%s", resource, next_step);
     return false;
 }
 
@@ -185,10 +184,11 @@ static bool serves_all(const struct joining *j)
 
         if (stale_report_unknown(&j->setup, &j->members, name))
             has_unknown = true;
-        else if (!test_resource(&patient, name, own, &failed))
+        else if (!test_resource(&patient, name, own, j->is_restoring ? "" : ", restart it, and run setup again",
+                                &failed))
             return false;
     }
-    if (failed > 0 && j->setup.options->replace)
+    if (failed > 0 && j->setup.options->replace && !j->is_installed)
         complain("if the folder has an outdated password or address, " STALE_REMEDY);
     return failed == 0 && !has_unknown;
 }
@@ -393,8 +393,8 @@ static bool is_live_voter(const struct joining *j)
 {
     if (json_is_true(members_find_voter(&j->members, j->replacement.node_id), "alive"))
         return true;
-    complain(
-        "the leader does not list this node as a live voter. Check the log of txcoordd, and run setup again");
+    complain("the leader does not list this node as a live voter. Check the log of txcoordd%s",
+             j->is_restoring ? "" : ", and run setup again");
     return false;
 }
 
@@ -485,7 +485,6 @@ static int begin(struct joining *j, const struct arguments *a, struct tx_error *
 /* Takes this machine's address from its settings, because its name may lead to loopback. */
 static int read_installed(struct joining *j, struct tx_error *e)
 {
-    cJSON_Delete(j->content);
     j->content = cJSON_CreateObject();
     if (save_describe(&j->setup, &j->machines, j->content, e) != TX_OK ||
         place_plan(&j->place, &j->setup, j->machines.self, e) != TX_OK)
@@ -499,12 +498,14 @@ int join_open(struct joining *j, const struct arguments *a, struct tx_error *e)
     const struct setup *s = &j->setup;
     char identity[SETUP_TEXT_SIZE] = "";
 
-    if (begin(j, a, e) != TX_OK || (a->setup.join != NULL && read_folder(j, &a->setup, e) != TX_OK) ||
-        setup_open_directory(&j->setup, e) != TX_OK ||
+    j->is_restoring = true;
+    if (begin(j, a, e) != TX_OK || setup_open_directory(&j->setup, e) != TX_OK ||
         setup_read_setting(s, "txcoordd.conf", "identity", identity, e) != TX_OK)
         return e->code;
     j->is_installed = *identity != '\0' && setup_has_file(s, "keys");
     if (j->is_installed && read_installed(j, e) != TX_OK)
+        return e->code;
+    if (!j->is_installed && a->setup.join != NULL && read_folder(j, &a->setup, e) != TX_OK)
         return e->code;
     if (j->content == NULL)
         return err_set(e, TX_EINVAL,

@@ -12,6 +12,7 @@ struct joining {
     /* The machine has its keys and settings, and `content` describes them. Only its node's number changes, and
      * its agent never restarts. */
     bool is_installed;
+    bool is_restoring; /* the caller says what to do after a finding */
     struct machines machines;
     struct place place;
     struct members members;

@@ -208,7 +208,8 @@ static void print_left(const struct finishing *f, const cJSON *answer)
     fprintf(f->out,
             "Decide each \"look\" with txadmin resolve ID commit or abort, as operations/lost-majority.md in "
             "the manual says.\nDon't restart an agent before that, because it would forget the lost "
-            "group's orders. Then repeat this command.\n");
+            "group's orders. Then repeat this command%s.\n",
+            f->has_named_lost ? " without --lost" : "");
 }
 
 enum exit_status finish_resolve(const struct finishing *f, cJSON *result)

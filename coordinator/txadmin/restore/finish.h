@@ -11,6 +11,7 @@ struct finishing {
     FILE *out;
     size_t n_agents;          /* how many agents are known to run */
     const cJSON *unconfirmed; /* as in ledgers.h; may be NULL */
+    bool has_named_lost;      /* the command has --lost */
 };
 
 /* Asks the operator whether the original group is gone, unless --yes was given. */

@@ -109,6 +109,7 @@ static int load_directory(struct ledgers *l, const char *directory, bool is_name
 
 static int load_operand(struct ledgers *l, const char *path, struct tx_error *e)
 {
+    const struct candidate *last = l->all != NULL ? l->all->prev : NULL;
     char folder[2 * PATH_MAX];
     struct stat st;
 
@@ -117,9 +118,17 @@ static int load_operand(struct ledgers *l, const char *path, struct tx_error *e)
     snprintf(folder, sizeof folder, "%s/" FOLDER_FILE, path);
     if (access(folder, F_OK) == 0)
         return err_set(e, TX_EINVAL, "%s is a machine's folder, and no backup. Name it with --folder", path);
-    return load_directory(l, path, true, e);
+    if (load_directory(l, path, true, e) != TX_OK)
+        return e->code;
+    if (l->all == NULL || l->all->prev == last)
+        return err_set(
+            e, TX_EREFUSED,
+            "%s has no file named *.backup or *.salvage. Name the file itself, or leave the directory out",
+            path);
+    return TX_OK;
 }
 
+/* Reads the dated backups only if the newest one is gone, so that an old, damaged file stops nothing. */
 static int load_daily_backup(struct ledgers *l, const struct setup *s, struct tx_error *e)
 {
     char directory[SETUP_TEXT_SIZE + sizeof BACKUP_FILE_DIR_SUFFIX] = "/var/backups/assent", path[PATH_MAX];
@@ -132,7 +141,7 @@ static int load_daily_backup(struct ledgers *l, const struct setup *s, struct tx
     if (setup_read_setting(s, "txcoordd.conf", "backup_dir", directory, e) != TX_OK)
         return e->code;
     snprintf(path, sizeof path, "%s/" BACKUP_FILE_NEWEST, directory);
-    return access(path, F_OK) == 0 ? load_file(l, path, false, e) : TX_OK;
+    return access(path, F_OK) == 0 ? load_file(l, path, false, e) : load_directory(l, directory, false, e);
 }
 
 int ledgers_gather(struct ledgers *l, const struct setup *s, struct tx_error *e)
@@ -177,22 +186,24 @@ enum exit_status ledgers_salvage(struct ledgers *l, const struct arguments *a, c
     return status;
 }
 
-int ledgers_store_salvage(const struct ledgers *l, const struct setup *s, const char *name, char path[PATH_MAX],
-                          struct tx_error *e)
+/* ◆ Never replaces a file, because a node that has restarted knows less about which entries are committed. */
+static int write_salvage(const struct setup *s, const char *stem, const cJSON *head, const struct buf *backup,
+                         char path[PATH_MAX], struct tx_error *e)
 {
-    const struct buf *backup = &l->live->backup.file;
-    char file[SETUP_TEXT_SIZE], *line, *bytes;
+    char file[2 * SETUP_TEXT_SIZE], *line, *bytes;
     size_t n_line;
     int rc;
 
     if (durable_make_directory(setup_path(s, SALVAGE_DIRECTORY, path), 0755) != 0)
         return err_set(e, TX_EIO, "cannot create %s: %s", path, strerror(errno));
-    line = cJSON_PrintUnformatted(l->live->salvage);
+    snprintf(file, sizeof file, SALVAGE_DIRECTORY "/%s.salvage", stem);
+    for (unsigned n = 2; setup_has_file(s, file); n++)
+        snprintf(file, sizeof file, SALVAGE_DIRECTORY "/%s-%u.salvage", stem, n);
+    line = cJSON_PrintUnformatted(head);
     n_line = strlen(line) + 1;
     bytes = memory_require(n_line + backup->len, 1, "a salvage");
     *stpcpy(bytes, line) = '\n';
     memcpy(bytes + n_line, backup->data, backup->len);
-    snprintf(file, sizeof file, SALVAGE_DIRECTORY "/%s-%s.salvage", json_text(l->live->salvage, "host"), name);
     rc = setup_write_bytes(s, file, bytes, n_line + backup->len, 0600, s->person, e);
     setup_path(s, file, path);
     cJSON_free(line);
@@ -200,13 +211,13 @@ int ledgers_store_salvage(const struct ledgers *l, const struct setup *s, const 
     return rc;
 }
 
-bool ledgers_have_salvage(const struct ledgers *l, const struct machine *one)
+int ledgers_store_salvage(const struct ledgers *l, const struct setup *s, const char *name, char path[PATH_MAX],
+                          struct tx_error *e)
 {
-    for (const struct candidate *c = l->all; c != NULL; c = c->next) {
-        if (c->is_named && strcasecmp(json_text(c->salvage, "host"), one->host) == 0)
-            return true;
-    }
-    return false;
+    char stem[SETUP_TEXT_SIZE];
+
+    snprintf(stem, sizeof stem, "%s-%s", json_text(l->live->salvage, "host"), name);
+    return write_salvage(s, stem, l->live->salvage, &l->live->backup.file, path, e);
 }
 
 /* Choosing */
@@ -306,6 +317,63 @@ cJSON *ledgers_list_unconfirmed(const struct ledgers *l, const struct candidate 
     }
     return list;
 }
+
+bool ledgers_have_named_backup(const struct ledgers *l)
+{
+    for (const struct candidate *c = l->all; c != NULL; c = c->next) {
+        if (c->is_named && c->salvage == NULL)
+            return true;
+    }
+    return false;
+}
+
+/* Handing over */
+
+static bool names_machine(const struct candidate *c, const char *member, const struct machine *one)
+{
+    return strcasecmp(json_text(c->salvage, member), one->host) == 0;
+}
+
+int ledgers_store_handover(const struct ledgers *l, const struct setup *s, const char *name,
+                           const struct machine *self, const char *heir, char path[PATH_MAX],
+                           struct tx_error *e)
+{
+    const struct candidate *best = NULL;
+    char stem[SETUP_TEXT_SIZE];
+    cJSON *head;
+    int rc;
+
+    for (const struct candidate *c = l->all; c != NULL; c = c->next) {
+        if (names_machine(c, "host", self) && (best == NULL || !is_older(c, best)))
+            best = c;
+    }
+    if (best == NULL)
+        return err_set(e, TX_EREFUSED, "this machine's salvage is gone. Name a copy of it, or add %s to --lost",
+                       self->host);
+    head = cJSON_Duplicate(best->salvage, true);
+    cJSON_DeleteItemFromObjectCaseSensitive(head, "for");
+    cJSON_AddStringToObject(head, "for", heir);
+    snprintf(stem, sizeof stem, "%s-%s-handover", json_text(head, "host"), name);
+    rc = write_salvage(s, stem, head, &best->backup.file, path, e);
+    cJSON_Delete(head);
+    return rc;
+}
+
+bool ledgers_have_handover(const struct ledgers *l, const struct machine *one, const struct machine *self)
+{
+    uint64_t generation = 0;
+
+    for (const struct candidate *c = l->all; c != NULL; c = c->next)
+        generation = c->backup.generation > generation ? c->backup.generation : generation;
+    for (const struct candidate *c = l->all; c != NULL; c = c->next) {
+        if (c->is_named && names_machine(c, "host", one) && names_machine(c, "for", self) &&
+            c->backup.generation == generation)
+            return true;
+    }
+    return false;
+}
+
+/* Addresses */
 
 static bool add_address(void *survey, const struct ledger_node *n)
 {

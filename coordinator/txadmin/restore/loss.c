@@ -30,7 +30,7 @@ static bool is_survivor(const struct loss *l, const struct machine *one)
 {
     const struct restore_record *r = l->record;
     bool is_unfinished = r->step == RESTORE_RETIRING || r->step == RESTORE_STARTING;
-    bool has_retired = ledgers_have_salvage(l->ledgers, one) ||
+    bool has_retired = ledgers_have_handover(l->ledgers, one, l->machines->self) ||
                        (one == l->machines->self && is_unfinished && *r->salvage != '\0');
 
     return is_running(l, one) || (has_retired && !is_named_lost(l, one));
@@ -49,6 +49,18 @@ static bool is_unexplained(const struct loss *l, const struct machine *one)
 static bool is_wrongly_named(const struct loss *l, const struct machine *one)
 {
     return is_running(l, one) && is_named_lost(l, one);
+}
+
+/* Only the operator can look at another machine's files, and says with --yes that this is done. */
+static bool may_have_files(const struct loss *l, const struct machine *one)
+{
+    return one != l->machines->self && is_missing(l, one) && l->survey->is_up[one - l->machines->all] &&
+           !l->setup->arguments->yes;
+}
+
+static bool may_have_data(const struct loss *l, const struct machine *one)
+{
+    return may_have_files(l, one) && !l->survey->is_empty[one - l->machines->all];
 }
 
 /* Writes the hosts that pass the test, in the order of their numbers, and counts them. */
@@ -72,14 +84,16 @@ static size_t list_hosts(const struct loss *l, machine_test *test, char out[MACH
     return n;
 }
 
-/* A restored group that all machines have joined is an ordinary group, which can lose its majority again. */
+/* A restored group that all machines have joined is an ordinary group, which can lose its majority again.
+ * But while the operator must still repeat the command, a repeated --lost does not confirm a new loss. */
 static bool would_restore_twice(const struct loss *l)
 {
     const struct sighting *own = survey_find(l->survey, l->machines->self);
 
     if (l->record->step != RESTORE_LEADING && l->record->step != RESTORE_JOINING)
         return false;
-    return own == NULL || (size_t)cJSON_GetArraySize(json_member(own->status, "nodes")) < l->machines->n;
+    return !l->record->is_settled || own == NULL ||
+           (size_t)cJSON_GetArraySize(json_member(own->status, "nodes")) < l->machines->n;
 }
 
 enum exit_status loss_check(const struct loss *l)
@@ -90,8 +104,8 @@ enum exit_status loss_check(const struct loss *l)
     list_hosts(l, is_missing, missing);
     if (would_restore_twice(l))
         complain("the group is already restored, but has no leader now. A second restore would lose its "
-                 "decisions, so start the machines that have joined it. If they are lost too, make sure that "
-                 "they stay off, and delete %s",
+                 "decisions, so start or reconnect the machines that have joined it. If they are lost too, "
+                 "make sure that they stay off, and delete %s",
                  setup_path(l->setup, RESTORE_RECORD_FILE, path));
     else if (2 * list_hosts(l, is_survivor, hosts) > l->machines->n)
         complain("%s still have their data, which is a majority. Run txadmin doctor to learn why they have no "
@@ -105,12 +119,24 @@ enum exit_status loss_check(const struct loss *l)
     else if (other != NULL && !is_survivor(l, l->machines->self))
         complain("%s has survived, and its log may be newer than any backup. Run txadmin restore there first",
                  other->name);
+    else if (list_hosts(l, may_have_data, hosts) > 0)
+        complain(
+            "%s is up, but its node is not, and may have its data. Start txcoordd there, or name the salvage "
+            "that it has told you to copy here. If its data is lost, add --yes, and name a copy of its "
+            "/var/backups/assent/assent.backup if that exists",
+            hosts);
     else if (list_hosts(l, is_unexplained, hosts) > 0)
         complain("no leader answers, and no node has data on %s. If such a node can be started, or has already "
-                 "restored the group, start it. If it has left a salvage, name that file. Otherwise make sure "
-                 "that the lost machines stay off for good, because two groups would split each other's "
-                 "transactions. Then confirm that with --lost %s",
+                 "restored the group, start it. If it has told you to copy a salvage here, name that file. "
+                 "Otherwise make sure that the lost machines stay off for good, because two groups would "
+                 "split each other's transactions. Then confirm that with --lost %s",
                  hosts, missing);
+    else if (other == NULL && !ledgers_have_named_backup(l->ledgers) &&
+             list_hosts(l, may_have_files, hosts) > 0)
+        complain("%s is up, and may have a newer backup than this machine's ledger. Copy "
+                 "/var/backups/assent/assent.backup from each such machine, and name the copies. If there is "
+                 "none, add --yes",
+                 hosts);
     else
         return EXIT_DONE;
     return EXIT_REFUSED;

@@ -1,7 +1,8 @@
 /* loss: checks that a group without a leader may be restored.
  *
  * ◆ Two groups with the same databases would split each other's transactions. So every machine must be
- * accounted for: its node answers, a salvage shows that it has retired, or the operator has named it as lost.
+ * accounted for: its node answers, it has retired and handed its salvage over to this machine, or the operator
+ * has named it as lost.
  */
 #ifndef ASSENT_TXADMIN_RESTORE_LOSS_H
 #define ASSENT_TXADMIN_RESTORE_LOSS_H

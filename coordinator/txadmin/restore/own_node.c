@@ -75,6 +75,15 @@ int own_node_wake(const struct setup *s, const struct arguments *a, const char *
 
 /* Retiring */
 
+int own_node_halt(const struct setup *s, struct tx_error *e)
+{
+    const char *const disable[] = {"systemctl", "--quiet", "disable", "txcoordd", NULL};
+
+    if (setup_stop_daemon(s, "txcoordd", e) != TX_OK)
+        return e->code;
+    return s->is_system ? setup_run_program(s, disable, NULL, e) : TX_OK;
+}
+
 /* Uses mv(1), which also moves between file systems. */
 static int move_entry(const struct setup *s, const char *data, const char *name, const char *aside,
                       struct tx_error *e)

@@ -9,6 +9,8 @@
 bool own_node_has_data(const struct setup *s);
 /* Starts a node that has data, and waits until it answers at `address`. Gives it a moment to find a leader. */
 int own_node_wake(const struct setup *s, const struct arguments *a, const char *address, struct tx_error *e);
+/* Stops the node, and keeps a reboot from starting it. Its data stays. */
+int own_node_halt(const struct setup *s, struct tx_error *e);
 /* Stops the node, and moves the content of its data directory to DATA_DIR.before-restore-NAME. Safe to repeat.
  */
 int own_node_retire(const struct setup *s, const char *name, struct tx_error *e);

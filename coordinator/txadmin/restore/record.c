@@ -22,6 +22,7 @@ static void decode(struct restore_record *r, cJSON *o)
     }
     snprintf(r->name, sizeof r->name, "%s", json_text(o, "name"));
     r->generation = number_of(o, "generation");
+    r->is_settled = json_is_true(o, "settled");
     snprintf(r->salvage, sizeof r->salvage, "%s", json_text(o, "salvage"));
     snprintf(r->ledger, sizeof r->ledger, "%s", json_text(o, "ledger"));
     r->unconfirmed = cJSON_DetachItemFromObjectCaseSensitive(o, "unconfirmed");
@@ -72,6 +73,7 @@ int restore_record_store(struct restore_record *r, const struct setup *s, enum r
     cJSON_AddStringToObject(o, "step", step_names[step]);
     cJSON_AddStringToObject(o, "name", r->name);
     json_add_number(o, "generation", r->generation);
+    cJSON_AddBoolToObject(o, "settled", r->is_settled);
     cJSON_AddStringToObject(o, "salvage", r->salvage);
     cJSON_AddStringToObject(o, "ledger", r->ledger);
     cJSON_AddItemToObject(o, "unconfirmed", cJSON_Duplicate(r->unconfirmed, true));

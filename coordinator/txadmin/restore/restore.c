@@ -2,6 +2,7 @@
 #include "coordinator/txadmin/restore/restore.h"
 
 #include <assert.h>
+#include <unistd.h>
 
 #include "coordinator/txadmin/group/join.h"
 #include "coordinator/txadmin/output.h"
@@ -35,10 +36,27 @@ static const struct sighting *find_own_node(const struct restoration *r)
 
 /* Looking around */
 
+/* ◆ Of two runs at the same time, at least one sees the other's leader here, before it confirms anything. */
+static int give_way(struct restoration *r, struct tx_error *e)
+{
+    const struct sighting *own = find_own_node(r);
+    const struct sighting *rival = own != NULL ? survey_find_rival(&r->survey, own) : NULL;
+
+    if (r->record.step != RESTORE_STARTING || rival == NULL || r->arguments.restore.is_dry_run)
+        return TX_OK;
+    if (own_node_halt(&r->joining.setup, e) != TX_OK)
+        return err_wrap(e, e->code, "%s leads another group, so stop this machine's node at once", rival->name);
+    return err_set(e, TX_EREFUSED,
+                   "%s belongs to another group that has a leader, and two groups would split each other's "
+                   "transactions. This machine's node is stopped. Repeat the command, on one machine at a time",
+                   rival->name);
+}
+
 static int take_survey(struct restoration *r, struct tx_error *e)
 {
     r->leader = NULL;
-    if (survey_take(&r->survey, &r->joining.machines, &r->joining.access.arguments, e) != TX_OK)
+    if (survey_take(&r->survey, &r->joining.machines, &r->joining.access.arguments, e) != TX_OK ||
+        give_way(r, e) != TX_OK)
         return e->code;
     return survey_find_leader(&r->survey, &r->leader, e);
 }
@@ -130,16 +148,10 @@ static enum exit_status check_loss(const struct restoration *r)
 static enum exit_status salvage_own_log(struct restoration *r)
 {
     struct arguments patient = r->joining.access.arguments;
-    enum exit_status status;
 
     if (!r->arguments.timeout_given)
         patient.timeout_ms = SALVAGE_TIMEOUT_MS;
-    status = ledgers_salvage(&r->ledgers, &patient, r->joining.machines.self);
-    if (status != EXIT_DONE)
-        complain(
-            "the salvage has failed. If the node's data is damaged, stop txcoordd, move the data away, and add "
-            "this machine to --lost");
-    return status;
+    return ledgers_salvage(&r->ledgers, &patient, r->joining.machines.self);
 }
 
 /* Changes nothing. Checks the loss again at the end, because a majority may have come up meanwhile, and because
@@ -153,10 +165,16 @@ static enum exit_status choose_ledger(struct restoration *r, const struct candid
     if (ledgers_gather(&r->ledgers, &j->setup, &e) != TX_OK)
         return fail(r, &e);
     status = check_loss(r);
-    if (status == EXIT_DONE && find_own_node(r) != NULL)
-        status = salvage_own_log(r);
     if (status != EXIT_DONE)
         return status;
+    if (find_own_node(r) != NULL)
+        status = salvage_own_log(r);
+    if (status != EXIT_DONE) {
+        complain(
+            "the salvage has failed. If the node's data is damaged, stop txcoordd, move the data away, and add "
+            "this machine to --lost");
+        return status;
+    }
     if (ledgers_choose(&r->ledgers, json_text(j->content, "keys"), newest, &e) != TX_OK)
         return fail(r, &e);
     ledgers_add_addresses(*newest, &r->survey);
@@ -181,14 +199,21 @@ static int retire_own_node(struct restoration *r, struct tx_error *e)
 /* The last survivor restores the group, because no old node may run beside that. */
 static enum exit_status hand_over(struct restoration *r, const struct candidate *newest, const char *survivor)
 {
-    FILE *out = r->joining.setup.progress;
+    const struct joining *j = &r->joining;
+    FILE *out = j->setup.progress;
+    struct tx_error e;
 
+    if (ledgers_store_handover(&r->ledgers, &j->setup, r->record.name, j->machines.self, survivor,
+                               r->record.salvage, &e) != TX_OK)
+        return fail(r, &e);
     fprintf(out, "\nThe group is not restored yet, because the old node on %s still runs. Copy this there:\n",
             survivor);
     output_put_shell_line(out, "  ", r->record.salvage, "");
-    if (*newest->path != '\0' && strcmp(newest->path, r->record.salvage) != 0)
+    if (strcasecmp(json_text(newest->salvage, "host"), j->machines.self->host) != 0)
         output_put_shell_line(out, "  ", newest->path, "");
-    fprintf(out, "Run txadmin restore there, with the same --lost and the copy. Then repeat it here.\n");
+    fprintf(
+        out,
+        "Run txadmin restore there, with the same --lost and the copy. Then repeat it here without --lost.\n");
     return EXIT_FINDINGS;
 }
 
@@ -281,8 +306,13 @@ static int begin_to_join(struct restoration *r, struct tx_error *e)
         return TX_OK;
     if (own_node_has_data(s))
         complain("warning: the group was restored without this node's log, which may have later decisions");
+    /* Go on without a salvage, because the old node must stop in any case, and its data is kept. */
+    if (find_own_node(r) != NULL && salvage_own_log(r) != EXIT_DONE)
+        r->ledgers.live = NULL;
     if (retire_own_node(r, e) != TX_OK)
         return e->code;
+    if (r->ledgers.live != NULL)
+        output_put_shell_line(s->progress, "Its log is saved as ", r->record.salvage, "");
     r->record.generation = sighting_generation(r->leader);
     *r->record.ledger = '\0';
     return restore_record_store(&r->record, s, RESTORE_JOINING, e);
@@ -296,13 +326,14 @@ static enum exit_status confirm_restore(const struct restoration *r)
         return EXIT_DONE;
     if (r->record.step == RESTORE_LEADING)
         return request_run(&r->joining.access.arguments, request_question("confirm_restore"));
-    complain(
-        "the restore is not confirmed yet. Repeat txadmin restore on the machine that has restored the group, "
-        "or run txadmin restore --finish");
+    complain("the restore is not confirmed yet. Repeat txadmin restore without --lost on the machine that has "
+             "restored the group, "
+             "or run txadmin restore --finish");
     return EXIT_FINDINGS;
 }
 
-static int report_members(struct restoration *r, struct tx_error *e)
+/* Returns whether all machines are members. */
+static bool report_members(struct restoration *r)
 {
     const struct joining *j = &r->joining;
     const struct machines *m = &j->machines;
@@ -321,31 +352,40 @@ static int report_members(struct restoration *r, struct tx_error *e)
     }
     if (cJSON_GetArraySize(j->members.nodes) == 2)
         fprintf(out, "Until then the group has two voters, so the loss of either stops commits.\n");
-    if (r->arguments.restore.folder != NULL)
+    if (r->arguments.restore.folder != NULL && access(r->arguments.restore.folder, F_OK) == 0)
         output_put_shell_line(out, "Delete this copy of the folder, which has secret keys: rm -r -- ",
                               r->arguments.restore.folder, "");
     if (cJSON_GetArraySize(missing) > 0)
-        return TX_OK;
+        return false;
     fprintf(out, "All %zu machines are members.\n", m->n);
-    return restore_record_store(&r->record, &j->setup, RESTORE_FINISHED, e);
+    return true;
 }
 
 static enum exit_status finish(struct restoration *r)
 {
     const struct joining *j = &r->joining;
     const struct finishing f = {&j->access.arguments, j->setup.progress, 1 + r->survey.n_other_agents,
-                                r->record.unconfirmed};
+                                r->record.unconfirmed, r->arguments.restore.lost != NULL};
     enum exit_status status = confirm_restore(r);
+    enum restore_step step = r->record.step;
+    bool is_complete;
     struct tx_error e;
 
     if (status == EXIT_DONE)
         status = finish_resolve(&f, r->result);
     if (status != EXIT_DONE && status != EXIT_FINDINGS)
         return status;
-    if (report_members(r, &e) != TX_OK)
-        return fail(r, &e);
+    is_complete = report_members(r);
     finish_print_reminders(f.out);
-    return join_test_successor(j) ? status : EXIT_FINDINGS;
+    if (!join_test_successor(j)) {
+        complain("correct that, and repeat txadmin restore without --lost. Don't restart an agent that has "
+                 "survived while any transaction is left");
+        status = EXIT_FINDINGS;
+    }
+    r->record.is_settled = status == EXIT_DONE;
+    if (is_complete && r->record.is_settled)
+        step = RESTORE_FINISHED;
+    return restore_record_store(&r->record, &j->setup, step, &e) == TX_OK ? status : fail(r, &e);
 }
 
 static enum exit_status join_group(struct restoration *r)

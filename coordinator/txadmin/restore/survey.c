@@ -124,6 +124,8 @@ static int ask_node(struct survey *v, struct machines *m, const struct machine *
         cJSON_Delete(found.status);
         return e->code;
     }
+    if (one != NULL)
+        v->is_empty[one - m->all] = members_is_empty(found.status);
     if (!json_is_true(found.status, "ok") || members_is_empty(found.status) || is_known(v, &found)) {
         cJSON_Delete(found.status);
         return TX_OK;
@@ -148,13 +150,25 @@ int survey_take(struct survey *v, struct machines *m, const struct arguments *a,
     for (size_t i = 0; i < m->n; i++)
         machines_format_address(&m->all[i], MACHINE_AGENT_PORT, agents[i].address);
     run_probes(probes, n_nodes + m->n);
-    for (size_t i = 0; i < m->n; i++)
+    for (size_t i = 0; i < m->n; i++) {
         v->n_other_agents += agents[i].is_open && &m->all[i] != m->self;
+        v->is_up[i] = agents[i].is_open || probes[i].is_open;
+        v->is_empty[i] = false;
+    }
     for (size_t i = 0; i < n_nodes; i++) {
         if (probes[i].is_open && ask_node(v, m, i < m->n ? &m->all[i] : NULL, probes[i].address, a, e) != TX_OK)
             return e->code;
     }
     return TX_OK;
+}
+
+const struct sighting *survey_find_rival(const struct survey *v, const struct sighting *one)
+{
+    for (const struct sighting *node = v->nodes; node < v->nodes + v->n; node++) {
+        if (members_knows_leader(node->status) && !sighting_has_same_log(one, node))
+            return node;
+    }
+    return NULL;
 }
 
 int survey_find_leader(const struct survey *v, const struct sighting **leader, struct tx_error *e)
@@ -163,13 +177,15 @@ int survey_find_leader(const struct survey *v, const struct sighting **leader, s
 
     *leader = NULL;
     for (const struct sighting *node = v->nodes; node < v->nodes + v->n; node++) {
+        const struct sighting *rival = survey_find_rival(v, node);
+
         if (!members_knows_leader(node->status))
             continue;
-        if (led != NULL && !sighting_has_same_log(led, node))
+        if (rival != NULL)
             return err_set(e, TX_EREFUSED,
                            "%s and %s belong to two groups that both have a leader, and that can split each "
                            "other's transactions. Stop the nodes of one at once",
-                           led->name, node->name);
+                           node->name, rival->name);
         led = node;
         if (strcmp(json_text(node->status, "role"), "leader") == 0)
             *leader = node;

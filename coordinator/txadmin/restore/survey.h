@@ -17,7 +17,9 @@ struct survey {
     struct address_list extras; /* addresses to ask besides those of the machines, whose list may be old */
     struct sighting nodes[MACHINE_LIMIT + COORDINATOR_LIMIT];
     size_t n;
-    size_t n_other_agents; /* other machines whose agent's usual port is open */
+    bool is_up[MACHINE_LIMIT]; /* by the machine's place in its list: its node's or its agent's port is open */
+    bool is_empty[MACHINE_LIMIT]; /* by the machine's place in its list: its node answers, and has no data */
+    size_t n_other_agents;        /* other machines whose agent's usual port is open */
 };
 
 /* Does nothing if the address is known, or if there is no room. */
@@ -29,6 +31,8 @@ int survey_take(struct survey *v, struct machines *m, const struct arguments *a,
 const struct sighting *survey_find(const struct survey *v, const struct machine *one);
 /* Returns a node of another machine, or NULL. */
 const struct sighting *survey_find_other(const struct survey *v, const struct machine *self);
+/* Returns a node that knows a leader, and has another log than `one`, or NULL. */
+const struct sighting *survey_find_rival(const struct survey *v, const struct sighting *one);
 /* Sets *leader to NULL if no node knows of one. Fails if it does not answer, or if two logs have leaders. */
 int survey_find_leader(const struct survey *v, const struct sighting **leader, struct tx_error *e);
 void survey_release(struct survey *v);

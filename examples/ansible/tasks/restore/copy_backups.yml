@@ -53,10 +53,15 @@
     _assent_fetched_files: >-
       {{ query('fileglob', _assent_restore_dir ~ '/*.backup', _assent_restores ~ '/*.salvage') }}
 
+- name: List the copies
+  ansible.builtin.find:
+    paths: "{{ _assent_backup_copies }}"
+  register: _assent_copied_ledgers
+
 - name: Check the restore
   ansible.builtin.include_tasks: run.yml
   vars:
-    _assent_restore_arguments: "{{ ['--dry-run', _assent_backup_copies] + _assent_loss_arguments }}"
+    _assent_restore_arguments: "{{ ['--dry-run'] + _assent_backup_arguments + _assent_loss_arguments }}"
     _assent_is_dry_run: true
 
 - name: Record the plan

@@ -42,10 +42,15 @@
         mode: "0600"
       when: _assent_other != ''
 
+    - name: List the copies
+      ansible.builtin.find:
+        paths: "{{ _assent_backup_copies }}"
+      register: _assent_copied_ledgers
+
     - name: Run txadmin restore with the backups
       ansible.builtin.include_tasks: run.yml
       vars:
-        _assent_restore_arguments: "{{ [_assent_backup_copies] + _assent_loss_arguments }}"
+        _assent_restore_arguments: "{{ _assent_backup_arguments + _assent_loss_arguments }}"
 
     - name: Fetch this machine's salvage
       ansible.builtin.fetch:
