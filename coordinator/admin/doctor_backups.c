@@ -46,7 +46,7 @@ void doctor_check_backups(const struct admin_request *rq, cJSON *findings)
             at += (size_t)snprintf(list + at, sizeof list - at, "%snode %" PRIu64 ": %s", at > 0 ? ", " : "",
                                    node->id, describe(backup, l, date, sizeof date));
     }
-    if (!is_any_on) {
+    if (!is_any_on && n > 0) {
         /* Only a note, because the operator may take backups in another way. */
         finding_add(findings, "ok", "backups", "unless you take them in another way, see " MANUAL,
                     "daily_backup is off on every node");

@@ -71,7 +71,7 @@ static void check_group(struct admin_request *rq, cJSON *findings)
     else if (up < voters)
         finding_add(findings, "warning", "group", "see txadmin node list", "%zu of %zu nodes are up", up,
                     voters);
-    else
+    else if (voters > 0)
         finding_add(findings, "ok", "group", NULL, "%zu nodes, all of them up", voters);
 }
 
@@ -204,7 +204,7 @@ static void check_transactions(struct admin_request *rq, cJSON *findings)
     check_restore(rq, s.n_unconfirmed, findings);
     if (s.n_unwitnessed > 0)
         finding_add(findings, "error", "restart", s.doubt,
-                    "a later log may have committed them, so these transactions are not rolled back: %" PRIu64,
+                    "transactions from before the restart that are not rolled back yet: %" PRIu64,
                     s.n_unwitnessed);
     if (s.left > 0)
         finding_add(

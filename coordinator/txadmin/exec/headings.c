@@ -49,10 +49,13 @@ static const char *copy_line(const struct token *t, const char *at, char line[LI
     size_t rest = t->length - (size_t)(at - t->text);
     const char *end = memchr(at, '\n', rest);
     size_t length = end != NULL ? (size_t)(end - at) : rest;
+    char *split;
 
     memcpy(line, at, MIN(length, LINE_SIZE - 1));
     line[MIN(length, LINE_SIZE - 1)] = '\0';
     blank_wide_ornaments(line);
+    if ((split = strcasestr(line, "roll back")) != NULL)
+        memcpy(split, " rollback", strlen("roll back"));
     return end != NULL ? end + 1 : NULL;
 }
 
@@ -211,6 +214,7 @@ static void take_line(struct headings *h, const char *text, unsigned line)
     text = skip_ornaments(text);
     if (*text == '+')
         text += strcspn(text, BLANKS);
+    (void)take_word(&text, "to "); /* as in "To undo:" */
     heading = read_direction(text);
     if (heading != HEADING_NONE)
         take_heading(h, heading, line, strpbrk(text, DIGITS) != NULL ? find_down_word(text) : NULL);

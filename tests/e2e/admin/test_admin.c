@@ -480,6 +480,8 @@ TEST(test_a_lost_data_directory_is_reported)
     world_process_await(kit.coordinator, "mount its disk or restore a backup", KIT_SETTLE_MS);
     world_process_await(kit.coordinator, "event=earlier_group", KIT_SETTLE_MS);
     assert_admin(WORLD_ARGS("sessions"), REFUSED, "txadmin node init|mount its disk or restore a backup");
+    assert_false(json_has(WORLD_ARGS("doctor"), "daily_backup is off") ||
+                 json_has(WORLD_ARGS("doctor"), "0 nodes"));
     assert_admin(WORLD_ARGS("node", "init"), REFUSED, "programs of an earlier group");
     /* The operator insists on a new group, while the agents are out of reach. */
     for (int i = 0; i < 2; i++)

@@ -303,7 +303,7 @@ TEST(test_the_operator_ends_the_wait_for_a_locked_count)
     world_process_kill(kit.node[1]);
     kit_exec(locker, sql);
     start_nodes();
-    kit_await_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, "transactions are not rolled back: 1");
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, "not rolled back yet: 1");
     transfer_with_new_client();
     assert_int_equal(world_prepared_count(kit.bank[0]), 1);
     kit_assert_admin(&kit, WORLD_ARGS("confirm-restart", "--yes"), DONE, "data is current");

@@ -206,6 +206,9 @@ TEST(refuses_a_titled_heading_or_a_banner_below_work)
         "-- Down - users",
         "-- Down – users",
         "-- Downgrade: users",
+        "-- To roll back:",
+        "-- Roll Back",
+        "-- to undo",
         "/* Down\n */",
     };
 
