@@ -592,7 +592,8 @@ struct wire_error {
      * version. */
     struct wire_cause cause;
     /* ◆ With TX_ENOTLEADER: the node did not lead when this copy of the request arrived, and has proposed
-     * nothing for it. A deposed leader's answer lacks this, because its proposal may still win. */
+     * nothing for it. A deposed leader's answer lacks this, because its proposal may still win. It is encoded
+     * only if set, like `cause`. */
     bool is_unproposed;
 };
 

@@ -475,6 +475,7 @@ static void lose_majority(unsigned first, unsigned second)
     struct tx_error e;
     tx_client *client, *late;
     txn *t;
+    int rc;
 
     assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
     assert_int_equal(txn_begin(client, &t, &e), TX_OK);
@@ -485,7 +486,8 @@ static void lose_majority(unsigned first, unsigned second)
     kit_move(b, id, 1);
     world_process_kill(kit.node[first]);
     world_process_kill(kit.node[second]);
-    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EINDOUBT);
+    rc = txn_commit(t, TXN_COMPLETED, &e); /* depends on whether a leader may have got the request */
+    assert_true(rc == TX_EINDOUBT || rc == TX_EROLLBACK);
     txn_free(t);
     options.connect_timeout_ms = 2000;
     assert_int_not_equal(tx_client_open(&late, &options, &e), TX_OK);
@@ -498,6 +500,7 @@ static void lose_majority(unsigned first, unsigned second)
     (void)kit_await_group(&kit);
     kit_assert_sound(&kit);
     assert_int_equal(tx_client_outcome(client, id, &outcome, &e), TX_OK);
+    assert_true(rc == TX_EINDOUBT || outcome != TX_OUTCOME_COMMITTED);
     assert_int_equal(outcome == TX_OUTCOME_COMMITTED ? 2 : 0, kit_receipts(&kit, id));
     tx_client_close(client);
     PQfinish(a);

@@ -45,7 +45,8 @@ static const struct branch_ref joined_branches[] = {
      .early_vote = "xid=72", .rank = RANK_LOCKER, .service = "stock", .owner = "key"}};
 
 static const struct wire_label labels[] = {{.sequence = 81, .text = "order 1"}, {.sequence = 82, .text = "é"}};
-#define HEARTBEAT {.session = 11, .nonce = 12, .acks = ACKS, .n_labels = 2, .labels = labels,               \
+#define HEARTBEAT {.next_sequence = 13, \
+    .session = 11, .nonce = 12, .acks = ACKS, .n_labels = 2, .labels = labels,               \
                    .open = {BYTES("open")}, .details = {BYTES("details")}, .stamps = {BYTES("stamps")},     \
                    .parts = {BYTES("parts")}}
 
@@ -137,6 +138,7 @@ static const struct {
     {"finished_failed", {WIRE_FINISHED, .finished = {.code = TX_EINDOUBT, .text = "why", .evidence = "xid=71",
         .cause = CAUSE}}},
     {"error", {WIRE_ERROR, .error = {.code = TX_ENOTLEADER, .text = "why", .leader = "address"}}},
+    {"error_unproposed", {WIRE_ERROR, .error = {.code = TX_ENOTLEADER, .text = "why", .is_unproposed = true}}},
     {"error_with_cause", {WIRE_ERROR, .error = {.code = TX_ENOTFOUND, .text = "why", .cause = CAUSE}}},
     {"identify", {WIRE_IDENTIFY, .locate = {.resource = "bank_a", .group = 11}}},
     {"identity", {WIRE_IDENTITY, .identity = {.identity = "7391/16384 bank"}}},
