@@ -14,8 +14,7 @@ lint-ansible:
 	@tests/tools/install-deps lint-ansible
 	@tests/e2e/packaging/packages/playbook/variables.py examples/ansible
 	@ansible-lint --offline --strict --profile production examples/ansible </dev/null 2>&1
-	@tests/e2e/packaging/packages/playbook/inventories
-	@tests/e2e/packaging/packages/playbook/inventories 2.19
+	@tests/e2e/packaging/packages/playbook/inventories $(ANSIBLE_CORE)
 .PHONY: lint-ansible
 
 # The tests of .ci/run and its table.

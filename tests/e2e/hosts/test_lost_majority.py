@@ -1,4 +1,4 @@
-"""txadmin restore. The first tests run the manual's commands, in each host's own directory and without systemd."""
+"""txadmin restore. The first tests run the manual's commands in each host's directory, without systemd."""
 import json
 import os
 import re
@@ -48,7 +48,8 @@ def restore(host: Host, arguments: str = "", status: int | None = 0, under: str 
 
 def list_prepared() -> set[str]:
     """Returns the ids of the transactions with a prepared branch."""
-    return {name.removeprefix("assent-").rsplit("-", 1)[0] for name in sql("SELECT gid FROM pg_prepared_xacts").split()}
+    gids = sql("SELECT gid FROM pg_prepared_xacts").split()
+    return {gid.removeprefix("assent-").rsplit("-", 1)[0] for gid in gids}
 
 
 def leave_prepared(host: Host, crash_point: str) -> str:
@@ -261,7 +262,8 @@ def test_refusals_change_nothing(three: list[Host], new_hosts: NewHosts) -> None
     kill(m3, "txcoordd")
     for lost in "m1,m2", "m1,m2,m3":
         assert "m3 is up, but its node is not" in restore(m1, f"--lost {lost} --folder saved {m3.home}/good", 1)
-    assert "belongs to another group" in restore(m1, f"--lost m1,m2,m3 --yes --folder saved {m3.home}/foreign", 1)
+    said = restore(m1, f"--lost m1,m2,m3 --yes --folder saved {m3.home}/foreign", 1)
+    assert "belongs to another group" in said
     (m3.node / "data/meta").write_text("damaged")
     assert "add this machine to --lost" in restore(m3, "--lost m1,m2 --timeout 2s", 1)
     for host in m1, m3:
@@ -280,7 +282,7 @@ def test_interrupted_runs_go_on_and_restore_once(three: list[Host], new_hosts: N
     restore(m3, lost, None, AT_RENAME + "4")  # the salvage is written, but not the record
     assert (m3.node / "data/meta").exists() and list(m3.node.glob("salvaged/*"))
 
-    # The node stops, but its data stays. After its restart it knows less, so the earlier salvages must stay too.
+    # The node stops, but its data stays. After its restart it knows less, so earlier salvages must stay too.
     m3.run("mkdir bin; ln -s /bin/false bin/mv")
     assert "cannot move" in restore(m3, lost, 1, "PATH=$PWD/bin:$PATH")
     salvages = {path: path.stat().st_ino for path in m3.node.glob("salvaged/*")}
@@ -360,7 +362,7 @@ def test_two_of_five_survive_and_a_lost_one_returns(new_hosts: NewHosts) -> None
     assert "m4 is up, but its node is not" in restore(m5, f"{lost} copy", 1)
 
 
-def test_the_salvage_of_the_restored_machine_allows_no_second_group(three: list[Host], new_hosts: NewHosts) -> None:
+def test_the_restored_machines_salvage_allows_no_second_group(three: list[Host], new_hosts: NewHosts) -> None:
     m1, m2, m3 = three
     form(*three)
     m1, m2 = lose([m1, m2], [save(m1), save(m2)], new_hosts)

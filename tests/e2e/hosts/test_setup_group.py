@@ -55,7 +55,7 @@ def test_a_group_on_chosen_addresses(three):
         return f"--listen {address}:7401 --peer-listen {address}:7402 --agent-listen {address}:7501"
 
     m1.run(f"""mkdir -m 700 "$node"; host={address_of('m1')}
-               printf '%s\\n' "listen = tcp://$host:7401" "peer_listen = tcp://$host:7402" >"$node/txcoordd.conf"
+               printf '%s = tcp://%s\\n' listen "$host:7401" peer_listen "$host:7402" >"$node/txcoordd.conf"
                echo "listen = tcp://$host:7501" >"$node/txagentd.conf" """)
     m1.setup(f"{GROUP} {BANKS}")
     m2.join(m1, arguments=options("m2"))

@@ -136,7 +136,8 @@ def test_pods_are_restricted(values):
         for c in pod["containers"]:
             assert c["securityContext"] == {"allowPrivilegeEscalation": False, "readOnlyRootFilesystem": True,
                                             "capabilities": {"drop": ["ALL"]}}
-            assert {m["name"] for m in c["volumeMounts"]} - {"data", "backups"} == {v["name"] for v in pod["volumes"]}
+            mounts = {m["name"] for m in c["volumeMounts"]}
+            assert mounts - {"data", "backups"} == {v["name"] for v in pod["volumes"]}
 
 
 def test_chart_makes_no_secret_and_nothing_random():
