@@ -94,7 +94,7 @@ enum exit_status save_fetch_backup(const struct arguments *a, const char *comman
 {
     struct ledger_fetch fetch = {
         .arguments = a, .command = command, .deadline_ms = clock_now_ms() + a->timeout_ms};
-    enum exit_status status;
+    enum exit_status status = EXIT_DONE;
 
     *out = (struct saved_bytes){0};
     *description = NULL;

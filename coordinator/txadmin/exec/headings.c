@@ -225,16 +225,16 @@ static void take_line(struct headings *h, const char *text, unsigned line)
 /* Excludes a block comment with SQL, because a heading in it refers to that SQL. */
 static bool may_have_heading(const struct token *t)
 {
-    const char *end = t->text + t->length;
+    const char *at = t->text, *end = t->text + t->length;
     char text[LINE_SIZE];
 
     if (t->kind != TOKEN_BLOCK_COMMENT)
         return t->kind == TOKEN_LINE_COMMENT && t->begins_line;
-    for (const char *at = t->text; at != NULL;) {
+    do {
         at = copy_line(t, at, text);
         if (is_sql(text))
             return false;
-    }
+    } while (at != NULL);
     return t->begins_line && end[strspn(end, BLANKS)] == '\n';
 }
 

@@ -14,13 +14,13 @@ static uint64_t now_ms;
 static bool is_active;
 
 // NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp)
-typeof(uv_now) __wrap_uv_now;
-typeof(replog_get_status) __wrap_replog_get_status;
-typeof(leader_is_active) __wrap_leader_is_active;
-typeof(leader_check_old_image) __wrap_leader_check_old_image;
-typeof(leader_ledger) __wrap_leader_ledger;
-typeof(ledger_awaits_confirmation) __wrap_ledger_awaits_confirmation;
-typeof(group_set_own_backup) __wrap_group_set_own_backup;
+__typeof__(uv_now) __wrap_uv_now;
+__typeof__(replog_get_status) __wrap_replog_get_status;
+__typeof__(leader_is_active) __wrap_leader_is_active;
+__typeof__(leader_check_old_image) __wrap_leader_check_old_image;
+__typeof__(leader_ledger) __wrap_leader_ledger;
+__typeof__(ledger_awaits_confirmation) __wrap_ledger_awaits_confirmation;
+__typeof__(group_set_own_backup) __wrap_group_set_own_backup;
 
 uint64_t __wrap_uv_now(const uv_loop_t *)
 {
