@@ -67,6 +67,8 @@ class Playbooks:
         names = [*task.get("vars", {}), *self.list_facts(task)]
         if any(key == "loop" or key.startswith("with_") for key in task):
             names.append(task.get("loop_control", {}).get("loop_var", "item"))
+            if "index_var" in task.get("loop_control", {}):
+                names.append(task["loop_control"]["index_var"])
         return names + [name.name for name in find_names(task) if name.ctx != "load"]
 
     def find_secrets(self):
