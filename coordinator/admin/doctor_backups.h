@@ -1,4 +1,4 @@
-/* doctor_backups: what the command doctor says about the nodes' daily backups. */
+/* doctor_backups: reports each node's daily backup in `txadmin doctor`. */
 #ifndef ASSENT_ADMIN_DOCTOR_BACKUPS_H
 #define ASSENT_ADMIN_DOCTOR_BACKUPS_H
 

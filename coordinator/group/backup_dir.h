@@ -11,7 +11,7 @@
 enum {
     BACKUP_DIR_DAYS = 7, /* how many dated files stay */
     BACKUP_DIR_DATE_SIZE = sizeof "2000-01-01",
-    BACKUP_DIR_LIMIT = 3072, /* bytes in the directory's path, which leaves room for the files' names */
+    BACKUP_DIR_LIMIT = 3072, /* the longest directory path, in bytes; a file's name must still fit */
 };
 
 /* Creates the directory if it is missing, stores the backup `file` under both names, and deletes the dated

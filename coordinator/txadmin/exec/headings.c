@@ -19,7 +19,7 @@ enum { LINE_SIZE = 1024 /* the rest of a longer comment is ignored */ };
 enum heading {
     HEADING_NONE,
     HEADING_UP,
-    HEADING_TITLED_UP, /* above all work, it may be a line of the file's summary */
+    HEADING_TITLED_UP, /* before the first statement, this may only be the file's summary */
     HEADING_DOWN,
 };
 

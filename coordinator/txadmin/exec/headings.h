@@ -15,7 +15,7 @@ struct headings {
     const char *open_series; /* the word of the heading in `open_line` if it has a title or a number, or NULL */
     unsigned open_line;      /* no statement has followed this heading yet */
     unsigned leading_line;   /* above the script's first work */
-    unsigned later_line;     /* between statements */
+    unsigned later_line;     /* the first reversal heading that stands between statements */
 };
 
 /* Call this for each piece outside of a marked Down part. `from` is the lexer before split_next() returned it.

@@ -162,7 +162,7 @@ static int plan_addresses(const struct installation *in, struct place *place, st
                        "the others expect this coordinator at %s, not at %s. Use that port, or see "
                        "operations/groups.md in the manual",
                        self->address, place->address);
-    /* Use the node's own address, because the machine's name may lead to loopback, where it may not listen. */
+    /* Use the node's own address. The machine's name may resolve to loopback, which the node may not use. */
     strcpy(self->address, place->address);
     return TX_OK;
 }

@@ -1,4 +1,4 @@
-/* loss: compares --lost with what the machines answer. */
+/* loss: checks the machines that --lost names against the survey's answers. */
 #include "coordinator/txadmin/restore/loss.h"
 
 #include "coordinator/txadmin/output.h"

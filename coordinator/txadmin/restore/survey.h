@@ -22,7 +22,7 @@ struct survey {
     size_t n_other_agents;        /* other machines whose agent's usual port is open */
 };
 
-/* Does nothing if the address is known, or if there is no room. */
+/* Adds an address to the survey, unless the survey already has it or is full. */
 void survey_add_address(struct survey *v, const char *address);
 /* Replaces the results. Corrects a machine's address if its node answers only at an extra one. Fails if a
  * machine's port is open but gives no status, because a leader could be behind it. */

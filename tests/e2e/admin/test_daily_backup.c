@@ -180,8 +180,8 @@ TEST(test_a_confirmed_restore_keeps_the_backup_from_before_it)
     assert_true(succeeds("test ! -e named/assent.backup.before-restore-2"));
 }
 
-/* Starts the node in a time zone in which the day ends after a few seconds. Tries again with more seconds if
- * the node has needed longer than that for its first backup. */
+/* Starts the node in a time zone in which the day ends after a few seconds. If the day ends before the first
+ * backup, the test tries again with a longer day. */
 TEST(test_a_new_day_brings_a_new_file)
 {
     for (long seconds = 2; seconds < 100; seconds *= 2) {

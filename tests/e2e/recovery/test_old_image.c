@@ -337,7 +337,7 @@ TEST(test_three_images_are_noticed)
     finish_restore(id);
 }
 
-/* Each node restarts while bank_b's agent is down, but never all at once. */
+/* Restarts the nodes one at a time while bank_b's agent is down. */
 TEST(test_a_rolling_restart_waits_for_no_count)
 {
     tx_client *client = kit_client(&kit);

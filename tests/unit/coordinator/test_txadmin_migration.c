@@ -127,8 +127,8 @@ TEST(refuses_a_pair_of_plain_headings)
     }
 }
 
-/* Checks the result with each kind of Up or none in line 1, a statement, `text` from line 3, and another
- * statement. */
+/* Checks a file that has `text` in line 3, between two statements. Tries each kind of Up heading in line 1,
+ * and also none. */
 static void assert_after_each_up(const char *text, const char *expected, bool is_refused)
 {
     static const char *const ups[] = {
