@@ -66,6 +66,8 @@ enum mariadb_sql mariadb_begin_continue(enum mariadb_sql sent, const struct mari
     switch (sent) {
     case SQL_BEGIN_UNVERIFIED:
     case SQL_BEGIN_WRITER:
+        if (r->error == MARIADB_WRONG_SETTING) /* MariaDB has skipped the XA START */
+            return SQL_BEGIN;
         return r->error == 0 && (!r->rows || is_same) ? SQL_NONE : SQL_LEARN;
     case SQL_BEGIN_KNOWN:
         return r->error == 0 && is_same ? SQL_NONE : SQL_LEARN;

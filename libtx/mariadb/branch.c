@@ -102,13 +102,11 @@ static enum mariadb_sql mariadb_ask_reader(struct txn_branch *b)
 }
 
 /* Checks that a writer's session still exists, because a one-phase commit would otherwise be in doubt. A
- * receipt that takes a request of its own serves as that check. */
+ * receipt that checks its own session serves for that. */
 static enum mariadb_sql mariadb_ask_writer(struct mariadb_branch *m)
 {
-    bool has_own_request = m->facts.has_sent_no_xa && !m->facts.dialect->has_compounds;
-
-    m->question = has_own_request ? QUESTION_RECEIPT : QUESTION_COUNTS;
-    return has_own_request ? SQL_RECEIPT : SQL_ASK_SESSION;
+    m->question = m->facts.has_sent_no_xa ? QUESTION_RECEIPT : QUESTION_COUNTS;
+    return m->facts.has_sent_no_xa ? SQL_RECEIPT : SQL_ASK_SESSION;
 }
 
 static enum mariadb_sql mariadb_start_ask(struct txn_branch *b)
@@ -424,6 +422,16 @@ static enum mariadb_sql mariadb_continue_undo(struct mariadb_branch *m, struct m
     return SQL_NONE;
 }
 
+/* Whether MariaDB has skipped the receipt, because one of its checks has failed. */
+static bool mariadb_has_skipped_receipt(const struct txn_branch *b, const struct mariadb_reply *r)
+{
+    const struct mariadb_branch *m = b->link;
+    bool has_sent_receipt = m->question == QUESTION_RECEIPT || b->op == OP_PREPARE || b->op == OP_COMMIT;
+
+    return r->error == MARIADB_WRONG_SETTING && m->facts.dialect->has_compounds && m->facts.has_sent_no_xa &&
+           has_sent_receipt && m->tries == 0;
+}
+
 enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_branch *m = b->link;
@@ -436,6 +444,10 @@ enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_re
         return mariadb_continue_undo(m, r);
     if (m->question == QUESTION_ENDING || m->question == QUESTION_CLEAN_UP)
         return mariadb_continue_ending(m, r);
+    if (mariadb_has_skipped_receipt(b, r)) { /* the longer statements find out whether that matters */
+        m->facts.has_sent_no_xa = false;
+        return mariadb_branch_start(b, b->op);
+    }
     if (b->op == OP_COMMIT_READ_ONLY || b->op == OP_HOLD || b->op == OP_PREPARE || b->op == OP_COMMIT)
         mariadb_take_vote(b, r);
     if (m->tries == 0)

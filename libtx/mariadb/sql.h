@@ -17,7 +17,7 @@ enum mariadb_sql {
     SQL_VERSION, /* only for any driver; MySQL's form runs on both servers */
     SQL_BEGIN,   /* returns enum begun_column */
     SQL_LEARN,   /* the same, in a branch that has just begun */
-    /* These two send XA START, and check that the session is the known one and its settings are still safe. */
+    /* These two send XA START, and check the known session; see begin.h. */
     SQL_BEGIN_KNOWN,       /* returns enum asked_column */
     SQL_BEGIN_WRITER,      /* reads no counters. Without compound statements it returns enum asked_column */
     SQL_BEGIN_UNVERIFIED,  /* only XA START; see facts.is_unverified */
@@ -40,7 +40,7 @@ enum mariadb_sql {
     SQL_RELEASE, /* commits after SQL_HOLD */
     SQL_CHECK_AND_PREPARE, /* fails with MARIADB_READ_ONLY or MARIADB_FAILED if the counters say so */
     SQL_CHECK,   /* precedes SQL_HOLD in a dialect without compound statements; returns enum asked_column */
-    SQL_RECEIPT, /* the first request of the next two, without compound statements and with has_sent_no_xa */
+    SQL_RECEIPT, /* the first part of the next two; needs has_sent_no_xa */
     SQL_PREPARE,
     SQL_COMMIT,
     SQL_END_AND_COMMIT,

@@ -1,5 +1,6 @@
-/* sql_compound: a branch's SQL for MariaDB. Each operation is one compound statement, which tests its own
- * conditions and ends at the first error. */
+/* sql_compound: a branch's SQL for MariaDB. Each text is one statement, which tests its own conditions. A
+ * compound statement ends at the first error. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -43,6 +44,11 @@
 /* Fails with an error of libtx's own. Takes its number. */
 #define FAIL(text) "SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = %d, MESSAGE_TEXT = '" text "'; "
 
+/* These run the statement that follows only if the condition holds, and the second does so in UTC. Otherwise
+ * they fail with MARIADB_WRONG_SETTING before it begins. That costs the server far less than IF and SIGNAL. */
+#define ONLY_IF(condition) "SET STATEMENT sql_notes = IF(" condition ", 1, 2) FOR "
+#define IN_UTC_ONLY_IF(condition) "SET STATEMENT time_zone = IF(" condition ", '+00:00', NULL) FOR "
+
 #define NOTE_CONDITION COUNT_CONDITIONS "IF " CONDITIONS " > 0 THEN " STORE_LAST_CONDITION "END IF; "
 
 /* Selects the columns as one text of digits, hexadecimal digits and commas. The session's character set for
@@ -51,11 +57,28 @@
 #define SELECT_ONE_VALUE(columns, from) \
     "SET STATEMENT character_set_results = utf8mb4 FOR SELECT CONCAT_WS(',', " columns ") v" from " LIMIT 1"
 
-/* Each function below writes the parts of a compound statement, without BEGIN NOT ATOMIC and END. */
+/* A function that returns a length writes the parts of a compound statement, without BEGIN NOT ATOMIC and END.
+ */
 
 static int mariadb_sql_receipt(const struct mariadb_facts *f, char *to, size_t size)
 {
     return xa_receipt_format(f->dialect, f->key, f->session.stamp, to, size);
+}
+
+/* A receipt that also checks the session, the branch and the settings, for facts.has_sent_no_xa. These checks
+ * must precede the INSERT, because a failed INSERT would undo a successful bulk load. As in
+ * xa_receipt_format(), the settings count only on the server with the session's stamp. */
+static int mariadb_sql_checked_receipt(const struct mariadb_facts *f, char *to, size_t size)
+{
+    char or_elsewhere[sizeof MARIADB_STAMP + 64] = "", guard[XA_KEY_SQL_SIZE + 384];
+
+    if (!f->session.no_binlog)
+        snprintf(or_elsewhere, sizeof or_elsewhere, " AND @@sync_binlog = 1 OR " MARIADB_STAMP " <> %" PRIu64,
+                 f->session.stamp);
+    snprintf(guard, sizeof guard,
+             IN_UTC_ONLY_IF(IS_KNOWN " AND @@in_transaction AND " HAS_CHECKS " AND (" MARIADB_FORCES_LOG "%s)"),
+             f->session.marker, f->session.thread, or_elsewhere);
+    return snprintf(to, size, XA_RECEIPT_INSERT("%s", "CONNECTION_ID()"), guard, "", f->key);
 }
 
 /* Statements that begin the branch. A result comes last, because a driver may hide an error that follows it. */
@@ -78,20 +101,25 @@ static int mariadb_sql_learn(const struct mariadb_facts *f, bool has_begun, char
                             : "SELECT " BEGUN ", " MARIADB_LOCATION COUNTERS " LIMIT 1");
 }
 
-/* Starts the branch, and fails if the session or its settings have changed. Reads the counters unless the
- * branch is expected to write. */
-static int mariadb_sql_begin_known(const struct mariadb_facts *f, bool is_writer, char *to, size_t size)
+/* Starts the branch, and fails if the session or its settings have changed. */
+static int mariadb_sql_begin_known(const struct mariadb_facts *f, bool reads_counters, char *to, size_t size)
 {
-    int n = snprintf(to, size,
-                     "%sXA START %s; IF NOT (" IS_KNOWN " AND " MARIADB_IS_DURABLE
-                     "%s) THEN " FAIL("changed") "END IF",
-                     mariadb_sql_set_mode(f), f->xid, f->session.marker, f->session.thread,
-                     is_writer && !f->is_read_only ? " AND " HAS_CHECKS : "", MARIADB_OTHER_SESSION);
+    int n = snprintf(
+        to, size,
+        "%sXA START %s; IF NOT (" IS_KNOWN " AND " MARIADB_IS_DURABLE ") THEN " FAIL("changed") "END IF",
+        mariadb_sql_set_mode(f), f->xid, f->session.marker, f->session.thread, MARIADB_OTHER_SESSION);
 
-    if (is_writer)
+    if (!reads_counters)
         return n;
     n += snprintf(to + n, size - (size_t)n, "; ");
     return n + snprintf(to + n, size - (size_t)n, SELECT_FOR(f, COUNTS ", 1, 1", COUNTERS));
+}
+
+/* Starts the branch without reading the counters, so it needs HAS_CHECKS: see mariadb_sql_check_branch(). */
+static void mariadb_sql_begin_writer(const struct mariadb_facts *f, char sql[MARIADB_SQL_SIZE])
+{
+    snprintf(sql, MARIADB_SQL_SIZE, ONLY_IF(IS_KNOWN " AND " HAS_CHECKS "%s") "XA START %s", f->session.marker,
+             f->session.thread, f->has_sent_no_xa ? "" : " AND " MARIADB_IS_DURABLE, f->xid);
 }
 
 /* Statements that end the branch */
@@ -141,10 +169,14 @@ static int mariadb_sql_check_branch(const struct mariadb_facts *f, char *to, siz
 /* Ends the work of a branch that is known to write. */
 static int mariadb_sql_end_writer(const struct mariadb_facts *f, char *to, size_t size)
 {
-    int n = mariadb_sql_check_branch(f, to, size);
+    int n = f->has_sent_no_xa ? 0 : mariadb_sql_check_branch(f, to, size);
 
-    n += mariadb_sql_receipt(f, to + n, size - (size_t)n);
-    return n + snprintf(to + n, size - (size_t)n, "; XA END %s; ", f->xid);
+    if (!f->has_receipt) {
+        n += f->has_sent_no_xa ? mariadb_sql_checked_receipt(f, to + n, size - (size_t)n)
+                               : mariadb_sql_receipt(f, to + n, size - (size_t)n);
+        n += snprintf(to + n, size - (size_t)n, "; ");
+    }
+    return n + snprintf(to + n, size - (size_t)n, "XA END %s; ", f->xid);
 }
 
 static int mariadb_sql_prepare(const struct mariadb_facts *f, char *to, size_t size)
@@ -209,7 +241,7 @@ static int mariadb_sql_parts(const struct mariadb_facts *f, enum mariadb_sql whi
         return mariadb_sql_learn(f, which == SQL_LEARN, to, size);
     case SQL_BEGIN_KNOWN:
     case SQL_BEGIN_WRITER:
-        return mariadb_sql_begin_known(f, which == SQL_BEGIN_WRITER, to, size);
+        return mariadb_sql_begin_known(f, which == SQL_BEGIN_KNOWN, to, size);
     case SQL_END_READ_ONLY:
     case SQL_HOLD:
         return mariadb_sql_end_reader(f, which == SQL_END_READ_ONLY, to, size);
@@ -268,7 +300,11 @@ void mariadb_sql_write_compound(const struct mariadb_facts *f, enum mariadb_sql 
     bool has_one_part = which == SQL_XA_COMMIT || which == SQL_XA_ROLLBACK || which == SQL_CLEAN_UP ||
                         which == SQL_END || which == SQL_RELEASE;
 
-    if (which == SQL_ASK)
+    if (which == SQL_BEGIN_WRITER && !f->is_read_only)
+        mariadb_sql_begin_writer(f, sql);
+    else if (which == SQL_RECEIPT)
+        (void)mariadb_sql_checked_receipt(f, sql, MARIADB_SQL_SIZE);
+    else if (which == SQL_ASK)
         snprintf(sql, MARIADB_SQL_SIZE, SELECT_FOR(f, ASKED, COUNTERS), f->session.marker);
     else if (which == SQL_ASK_SESSION)
         snprintf(sql, MARIADB_SQL_SIZE, SELECT_FOR(f, ASKED_SESSION, ""), f->session.marker);

@@ -185,14 +185,15 @@ static void mariadb_steps_store_session(struct txn_branch *b)
     struct mariadb_memory *memory = mariadb_steps_memory(b);
     const struct mariadb_steps *l = b->link;
     const struct mariadb_session_facts *now = &l->branch.facts.session;
+    bool was_known = *memory->session.marker != '\0';
 
-    memory->has_moved |= *memory->session.marker != '\0' &&
-                         (memory->session.thread != now->thread || memory->session.stamp != now->stamp);
+    memory->has_moved |=
+        was_known && (memory->session.thread != now->thread || memory->session.stamp != now->stamp);
     memory->session = *now;
-    if (l->call.sent == SQL_LEARN)
-        memory->full_begins_left = FULL_BEGINS;
-    else if (memory->full_begins_left > 0)
+    if (memory->full_begins_left > 0)
         memory->full_begins_left--;
+    else if (was_known && (l->call.sent == SQL_LEARN || l->call.sent == SQL_BEGIN))
+        memory->full_begins_left = FULL_BEGINS;
 }
 
 static struct delegation_target mariadb_steps_target(const struct mariadb_steps *l)

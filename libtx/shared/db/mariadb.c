@@ -84,28 +84,21 @@ void xa_xid_key(const struct txid *id, unsigned branch, char out[XA_KEY_SQL_SIZE
     strcpy(put_hex(stpcpy(out, "X'"), key, XA_KEY_SIZE), "'");
 }
 
-/* A receipt contains the server's real time. CURRENT_TIMESTAMP would return whatever the application has set
- * with SET timestamp, and a receipt that seems old is deleted early. (With the option sysdate-is-now the server
- * has no other time; the agent's test detects this.) UTC keeps the time unambiguous when daylight saving time
- * ends. The format takes the dialect's utc_prefix and utc_hint, and then what `key` and `thread` take. */
-#define RECEIPT_INSERT(key, thread) \
-    "%sINSERT%s INTO assent.receipt (gid, thread, at) VALUES (" key ", " thread ", SYSDATE(3))"
-
 /* EXP(999) overflows, which is an error in every sql_mode. With binlog_format = STATEMENT a replica or a
  * restore evaluates the condition again, so the settings count only on the server with the session's stamp. */
 int xa_receipt_format(const struct mariadb_dialect *d, const char *key, uint64_t stamp, char *to, size_t size)
 {
     return snprintf(to, size,
-                    RECEIPT_INSERT("%s", "CONNECTION_ID() * EXP(IF(" MARIADB_IS_DURABLE " OR " MARIADB_STAMP
-                                         " <> %" PRIu64 ", 0, 999))"),
+                    XA_RECEIPT_INSERT("%s", "CONNECTION_ID() * EXP(IF(" MARIADB_IS_DURABLE " OR " MARIADB_STAMP
+                                            " <> %" PRIu64 ", 0, 999))"),
                     d->utc_prefix, d->utc_hint, key, stamp);
 }
 
 int xa_flush_format(const char *key, char *to, size_t size)
 {
     return snprintf(to, size,
-                    "START TRANSACTION READ WRITE; " RECEIPT_INSERT("CONCAT('flush ', %s)",
-                                                                    "0") "; COMMIT AND NO CHAIN NO RELEASE",
+                    "START TRANSACTION READ WRITE; " XA_RECEIPT_INSERT("CONCAT('flush ', %s)",
+                                                                       "0") "; COMMIT AND NO CHAIN NO RELEASE",
                     dialect_mariadb.utc_prefix, dialect_mariadb.utc_hint, key);
 }
 
@@ -115,7 +108,7 @@ void xa_xid_receipt(const struct mariadb_dialect *d, const struct txid *id, unsi
     char key[XA_KEY_SQL_SIZE];
 
     xa_xid_key(id, branch, key);
-    snprintf(out, XA_RECEIPT_SQL_SIZE, RECEIPT_INSERT("%s", "CONNECTION_ID()"), d->utc_prefix, d->utc_hint,
+    snprintf(out, XA_RECEIPT_SQL_SIZE, XA_RECEIPT_INSERT("%s", "CONNECTION_ID()"), d->utc_prefix, d->utc_hint,
              key);
 }
 

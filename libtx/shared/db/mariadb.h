@@ -39,6 +39,12 @@ bool xa_xid_parse(unsigned long long format, unsigned long long gtrid_len, unsig
 void xa_xid_key(const struct txid *id, unsigned branch, char out[XA_KEY_SQL_SIZE]);
 /* Parses the key in a row of assent.receipt. Returns false if it does not belong to a branch. */
 bool xa_xid_parse_key(const void *key, size_t len, struct txid *id, unsigned *branch);
+/* A receipt contains the server's real time. CURRENT_TIMESTAMP would return whatever the application has set
+ * with SET timestamp, and a receipt that seems old is deleted early. (With the option sysdate-is-now the server
+ * has no other time; the agent's test detects this.) UTC keeps the time unambiguous when daylight saving time
+ * ends. The format takes the dialect's utc_prefix and utc_hint, and then what `key` and `thread` take. */
+#define XA_RECEIPT_INSERT(key, thread) \
+    "%sINSERT%s INTO assent.receipt (gid, thread, at) VALUES (" key ", " thread ", SYSDATE(3))"
 /* Writes the statement that inserts a branch's receipt, and returns its length. `key` is an SQL expression, and
  * `stamp` is the session's MARIADB_STAMP. The statement fails with MARIADB_NOT_DURABLE if the server does not
  * force its logs to the disk. So a prepare or commit needs no extra request to check that. */

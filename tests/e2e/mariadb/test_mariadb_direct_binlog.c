@@ -1,5 +1,6 @@
 /* test_mariadb_direct_binlog: direct branches in a MariaDB server with a binary log. The server dies during a
  * commit or right after it. test_mariadb_direct_lost covers servers without a binary log. */
+#include "libtx/shared/db/mariadb.h"
 #include "tests/lib/kits/mariadb_direct_kit.h"
 
 enum { ROUNDS = 4 };
@@ -114,6 +115,37 @@ TEST(test_a_setting_that_changes_in_the_branch_stops_the_commit)
     }
     assert_nothing_happened("alone");
     assert_committed(begin_single());
+    step_close(&conn);
+}
+
+static void open_announcing(struct step_conn *c)
+{
+    step_open_mariadb(c, kit_connect_mariadb(world_server_port(kit.bank[1])), false);
+    step_renew_mariadb(c, TX_RAISES_ERRORS | TX_ANNOUNCES | TX_ONE_SESSION);
+    c->flags = TXN_ANNOUNCED;
+    expect_writer(c);
+}
+
+TEST(test_a_known_writer_notices_sync_binlog)
+{
+    struct step_conn conn;
+
+    open_announcing(&conn);
+    for (int is_alone = 0; is_alone < 2; is_alone++) {
+        txn *t = begin_writer(1, &conn, "INSERT INTO receipts VALUES ('alone')");
+        struct tx_error e;
+        int rc;
+
+        if (!is_alone)
+            (void)txn_id(t);
+        world_sql(kit.bank[1], "SET GLOBAL sync_binlog = 0");
+        rc = commit_writer(1, t, &e);
+        world_sql(kit.bank[1], "SET GLOBAL sync_binlog = 1");
+        assert_int_equal(rc, TX_EROLLBACK);
+        assert_non_null(strstr(e.msg, "set innodb_flush_log_at_trx_commit and sync_binlog"));
+        kit_await_agents(&kit);
+    }
+    assert_nothing_happened("alone");
     step_close(&conn);
 }
 
@@ -255,5 +287,42 @@ TEST(test_the_write_after_the_commit_fails_only_mariadb)
     }
     world_sql(kit.bank[1], "DROP TRIGGER assent.refuse");
     assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM receipts"), 3);
+    step_close(&conn);
+}
+
+/* A replica evaluates the receipt's checks again, in another session, and perhaps with relaxed settings. */
+TEST(test_statements_reach_a_lax_replica_only_mariadb)
+{
+    struct world_server *replica =
+        world_server_new(kit.world, "replica", &(struct world_server_options){.dialect = &dialect_mariadb});
+    struct step_conn conn;
+    char *position;
+
+    world_sql(
+        replica,
+        "SET GLOBAL server_id = 99, GLOBAL innodb_flush_log_at_trx_commit = 0; CREATE TABLE copied (n int)");
+    world_sql(kit.bank[1], "CREATE TABLE copied (n int); SET GLOBAL binlog_format = STATEMENT");
+    position = world_sql_text(kit.bank[1], "SELECT @@gtid_binlog_pos");
+    open_announcing(&conn);
+    world_sql(kit.bank[1], "SET GLOBAL binlog_format = MIXED");
+    for (int is_alone = 0; is_alone < 2; is_alone++) {
+        txn *t = begin_writer(1, &conn, "INSERT INTO copied VALUES (1)");
+
+        if (!is_alone)
+            (void)txn_id(t);
+        assert_int_equal(commit_writer(1, t, NULL), TX_OK);
+    }
+    world_sql(replica,
+              "SET GLOBAL gtid_slave_pos = '%s', GLOBAL replicate_do_table = 'bank.copied,assent.receipt';"
+              "CHANGE MASTER TO master_host = '127.0.0.1', master_port = %u, master_user = 'root',"
+              " master_use_gtid = slave_pos; START SLAVE",
+              position, world_server_port(kit.bank[1]));
+    UNTIL (world_sql_number(replica, "SELECT COUNT(*) FROM copied") == 2, KIT_SETTLE_MS)
+        world_sleep_ms(10);
+    assert_int_equal(
+        world_sql_number(replica, "SELECT COUNT(*) FROM assent.receipt WHERE LENGTH(gid) = %d", XA_KEY_SIZE),
+        2);
+    world_sql(replica, "STOP SLAVE");
+    free(position);
     step_close(&conn);
 }

@@ -23,6 +23,65 @@ TEST(test_price_of_a_writer)
     assert_price(3, 5, 0);
 }
 
+static void assert_is_lean(const char *sql)
+{
+    assert_null(strstr(sql, "RESUME"));
+    assert_null(strstr(sql, "SIGNAL"));
+    assert_null(strstr(sql, "SELECT"));
+}
+
+/* The receipt makes all the checks, so no request asks a question of its own. */
+TEST(test_writer_gets_lean_requests)
+{
+    before_request = assert_is_lean;
+    for (int i = 0; i < (world_is_mysql() ? 2 : 4); i++) {
+        query(my, i < 2 ? "SET sql_notes = 0" : "SET sql_mode = ORACLE");
+        assert_writes(i % 2 == 0);
+    }
+    query(my, "DO EXP(999 * (@@sql_notes OR @@time_zone <> 'SYSTEM'))");
+}
+
+/* With both checks off, MariaDB loads an empty table without an undo log, and any failed statement undoes the
+ * whole branch. The checks go off before the branch, by an announced statement in it, or unnoticed in it. */
+static void assert_loads(int way, bool is_alone, bool fails)
+{
+    static const char checks_off[] = "SET unique_checks = 0, foreign_key_checks = 0";
+    bool commits = !fails || world_is_mysql();
+    txn *t;
+
+    world_sql(kit.bank[1], "CREATE TABLE loaded (n int PRIMARY KEY)");
+    if (way == 0)
+        query(my, checks_off);
+    t = begin(0, is_alone);
+    work(WRITE);
+    if (way == 1)
+        work(checks_off);
+    if (way == 2)
+        query(my, checks_off);
+    assert_int_equal(
+        attempt(fails ? "INSERT INTO loaded VALUES (1), (1)" : "INSERT INTO loaded VALUES (1), (2)") != 0,
+        fails);
+    assert_ends(t, commits ? TX_OK : TX_EROLLBACK, commits, commits);
+    assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM loaded"), fails ? 0 : 2);
+    world_sql(kit.bank[1], "DROP TABLE loaded");
+}
+
+TEST(test_only_a_failed_bulk_load_is_refused)
+{
+    for (int i = 0; i < 3 * 2 * 2; i++) {
+        renew();
+        assert_loads(i / 4, i / 2 % 2 == 0, i % 2 == 0);
+    }
+}
+
+/* An earlier failure in the session must not look like a failed load, however the branch begins. */
+TEST(test_session_without_checks_always_commits)
+{
+    assert_loads(0, true, true);
+    for (int i = 0; i < 20; i++)
+        assert_writes(i % 3 == 0);
+}
+
 TEST(test_price_of_a_reader)
 {
     world_await_old_flush(kit.bank[1]);
@@ -113,7 +172,7 @@ TEST(test_session_moves)
     assert_price(3, 5, 0);
 }
 
-TEST(test_unsafe_setting_forbids_the_vote_only_mysql)
+TEST(test_unsafe_setting_forbids_the_vote)
 {
     static const struct {
         const char *change, *undo, *reason;
@@ -121,7 +180,7 @@ TEST(test_unsafe_setting_forbids_the_vote_only_mysql)
                      "SET GLOBAL innodb_flush_log_at_trx_commit = 1", "set innodb_flush_log_at_trx_commit"},
                     {"SET xa_detach_on_prepare = OFF", "DO 0", "xa_detach_on_prepare is off"}};
 
-    for (int i = 0; i < 2 * 2; i++) {
+    for (int i = 0; i < (world_is_mysql() ? 2 * 2 : 2); i++) {
         txn *t;
 
         step_close(&conn);
@@ -178,6 +237,28 @@ TEST(test_function_cannot_fake_a_vote)
     work("SELECT end_branch()");
     assert_ends(t, TX_EROLLBACK, 0, 0);
     assert_usable();
+}
+
+/* Outside the branch the receipt would commit by itself. */
+TEST(test_unannounced_xa_leaves_no_receipt_only_mariadb)
+{
+    for (int is_alone = 0; is_alone < 2; is_alone++) {
+        long long before = evidence_texts();
+        txn *t = begin(0, is_alone);
+        char xid[XA_XID_SQL_SIZE], sql[XA_XID_SQL_SIZE + 16];
+
+        xa_xid_format(&t->id, txn_find_branch(t, "bank_b")->number, xid);
+        work(WRITE);
+        snprintf(sql, sizeof sql, "XA END %s", xid);
+        query(my, sql);
+        snprintf(sql, sizeof sql, "XA ROLLBACK %s", xid);
+        query(my, sql);
+        assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+        assert_int_not_equal(run(t), TX_OK);
+        txn_free(t);
+        assert_int_equal(evidence_texts(), before);
+        renew();
+    }
 }
 
 /* The first round has an old flush, so the counters count. SET timestamp must not make a new one look old. */
