@@ -71,6 +71,16 @@ CREATE TABLE IF NOT EXISTS assent.receipt (
 CREATE PROCEDURE IF NOT EXISTS assent.binlog_status() SQL SECURITY DEFINER SHOW MASTER STATUS;
 
 DELIMITER //
+-- A plain SELECT can write only through a stored function, and nobody can drop that function until the branch ends. So
+-- if this procedure succeeds, a branch of such statements has written nothing. MariaDB's own functions in sys write no
+-- data. The first condition holds for every row, and lets the server skip the procedures in the index.
+CREATE PROCEDURE IF NOT EXISTS assent.prove_no_function() READS SQL DATA SQL SECURITY DEFINER
+IF EXISTS (SELECT 1 FROM mysql.proc FORCE INDEX (PRIMARY)
+           WHERE db > _utf8mb3 X'00' AND type <> 'PROCEDURE' AND (db <> 'sys' OR definer <> 'mariadb.sys@localhost'))
+THEN
+    SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server has a stored function';
+END IF //
+
 BEGIN NOT ATOMIC
     DECLARE rest TEXT CHARACTER SET utf8mb4 DEFAULT @databases;
     DECLARE name TEXT CHARACTER SET utf8mb4;
@@ -191,6 +201,7 @@ BEGIN NOT ATOMIC
                 '. Create it, or name it with its host, and run this again');
             DECLARE EXIT HANDLER FOR 1133 SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = advice;
             EXECUTE IMMEDIATE CONCAT('GRANT SELECT, INSERT ON assent.receipt TO ', @applications);
+            EXECUTE IMMEDIATE CONCAT('GRANT EXECUTE ON PROCEDURE assent.prove_no_function TO ', @applications);
         END;
     END IF;
     -- This comes last, so that a refusal stops nothing else. DDL cannot be rolled back, so the handler drops a new table.

@@ -62,7 +62,8 @@ static bool mariadb_cannot_write(const struct txn_branch *b)
 {
     const struct mariadb_branch *m = b->link;
 
-    return b->is_empty || m->refuses_writes || (m->has_only_read && m->is_announced && !m->is_writer);
+    return b->is_empty || m->refuses_writes ||
+           (m->has_only_read && m->is_announced && !m->is_writer && !m->must_prove);
 }
 
 /* Whether the branch cannot have written since OP_ASK. */
@@ -109,6 +110,16 @@ static enum mariadb_sql mariadb_ask_writer(struct mariadb_branch *m)
     return m->facts.has_sent_no_xa ? SQL_RECEIPT : SQL_ASK_SESSION;
 }
 
+/* Commits a lone reader in the same statement, if nothing else is left to check. */
+static enum mariadb_sql mariadb_ask_proof(struct txn_branch *b)
+{
+    struct mariadb_branch *m = b->link;
+    bool commits = m->has_only_read && m->is_announced && txn_is_lone(b->txn);
+
+    m->question = commits ? QUESTION_PROVEN : QUESTION_PROOF;
+    return commits ? SQL_PROVE_AND_COMMIT : SQL_PROVE;
+}
+
 static enum mariadb_sql mariadb_start_ask(struct txn_branch *b)
 {
     struct mariadb_branch *m = b->link;
@@ -120,6 +131,10 @@ static enum mariadb_sql mariadb_start_ask(struct txn_branch *b)
     }
     if (m->is_writer)
         return mariadb_ask_writer(m);
+    if (m->lacks_start) /* it compares them with 0, so any write of the session counts */
+        return mariadb_ask_counts(m);
+    if (m->must_prove)
+        return mariadb_ask_proof(b);
     if (!m->facts.is_uncounted)
         return mariadb_ask_reader(b);
     m->question = QUESTION_START;
@@ -340,9 +355,53 @@ static enum mariadb_sql mariadb_sql_after_error(const struct txn_branch *b, unsi
     return SQL_NONE;
 }
 
+/* Starts the operation again after a check has ended. */
+static enum mariadb_sql mariadb_resume(struct txn_branch *b, struct mariadb_reply *r)
+{
+    enum mariadb_sql next = mariadb_branch_start(b, b->op);
+
+    if (next == SQL_NONE)
+        r->error = MARIADB_READ_ONLY; /* the vote needs no statement */
+    return next;
+}
+
+/* Takes the reply to the proof. If the server has a function, or the procedure is missing or forbidden, the
+ * counters decide. */
+static enum mariadb_sql mariadb_continue_proof(struct txn_branch *b, struct mariadb_reply *r)
+{
+    struct mariadb_branch *m = b->link;
+
+    if (r->error == MARIADB_ENDED || r->error == MARIADB_UNDONE || mariadb_is_lost(r->error))
+        return SQL_NONE;
+    if (r->error != 0) {
+        m->lacks_start = m->facts.is_uncounted && m->proof == PROOF_WORKS;
+        m->has_only_read = false;
+    }
+    m->proof = r->error == 0 ? PROOF_WORKS : PROOF_FAILS;
+    m->must_prove = false;
+    return r->error == 0 && m->question == QUESTION_PROVEN ? SQL_NONE : mariadb_resume(b, r);
+}
+
+/* Without the branch's start, the writes that the counters show may be older. So the receipt follows at once,
+ * and if the server refuses it because the branch is READ ONLY, the branch is a reader after all. Returns
+ * whether the reply has changed the branch's role. */
+static bool mariadb_revise_writer(struct mariadb_branch *m, const struct mariadb_reply *r)
+{
+    if (m->question == QUESTION_RECEIPT && r->error == MARIADB_IN_READ_ONLY) {
+        m->is_writer = false;
+        m->refuses_writes = true;
+        return true;
+    }
+    if (m->is_writer || m->question != QUESTION_COUNTS || r->error != 0)
+        return false;
+    m->is_writer = mariadb_has_written(&m->facts, r);
+    return m->is_writer;
+}
+
 static enum mariadb_sql mariadb_continue_ask(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_branch *m = b->link;
+    bool is_proof = m->question == QUESTION_PROOF || m->question == QUESTION_PROVEN;
 
     if (m->question == QUESTION_START && r->error == 0) {
         m->facts.begun = mariadb_sql_read_counts(r);
@@ -351,11 +410,15 @@ static enum mariadb_sql mariadb_continue_ask(struct txn_branch *b, struct mariad
     }
     if (m->question == QUESTION_READER && r->error == MARIADB_STRAYED)
         return mariadb_ask_counts(m);
-    if (m->question == QUESTION_READER || m->question == QUESTION_RECEIPT) {
+    if (m->question == QUESTION_READER || m->question == QUESTION_RECEIPT || is_proof) {
         if (r->error == MARIADB_OTHER_SESSION) /* a reader's repeated commit has lost nothing either */
             r->error = MARIADB_ENDED;
         mariadb_translate_ending(r);
     }
+    if (is_proof)
+        return mariadb_continue_proof(b, r);
+    if (m->lacks_start && mariadb_revise_writer(m, r))
+        return mariadb_resume(b, r);
     if (m->question == QUESTION_COUNTS && !m->is_writer && mariadb_may_hide_writes(b, r)) {
         m->question = QUESTION_FLUSH;
         return SQL_CONFIRM_COUNTERS;
@@ -367,7 +430,6 @@ static enum mariadb_sql mariadb_continue_ask(struct txn_branch *b, struct mariad
 static enum mariadb_sql mariadb_continue_compare(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_branch *m = b->link;
-    enum mariadb_sql next;
 
     if (r->error == 0)
         r->error = mariadb_find_obstacle(&m->facts, r);
@@ -378,10 +440,7 @@ static enum mariadb_sql mariadb_continue_compare(struct txn_branch *b, struct ma
     if (r->error != 0)
         return SQL_NONE;
     m->must_compare = false;
-    next = mariadb_branch_start(b, b->op);
-    if (next == SQL_NONE)
-        r->error = MARIADB_READ_ONLY; /* the vote needs no statement */
-    return next;
+    return mariadb_resume(b, r);
 }
 
 /* Rolls back the other session's transaction if that session has written nothing. Without autocommit, even the
@@ -495,7 +554,7 @@ static void mariadb_take_ask(struct txn_branch *b, struct mariadb_reply *r)
     if (b->answer != ANSWER_YES)
         return;
     m->facts.has_receipt = m->question == QUESTION_RECEIPT;
-    m->has_committed = m->question == QUESTION_READER;
+    m->has_committed = m->question == QUESTION_READER || m->question == QUESTION_PROVEN;
     if (!m->is_writer && !m->has_committed)
         m->is_writer = m->question == QUESTION_FLUSH ? !r->rows : mariadb_has_written(&m->facts, r);
     b->wrote = m->is_writer;

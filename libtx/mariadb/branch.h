@@ -12,8 +12,10 @@
  * - Counters cost more than the rest of a branch, so an expected writer begins without them. But a reader must
  *   not pass for a writer: it would lose its shared locks, and make another branch prepare. So unless the first
  *   statement is a write, SQL_STORE_WRITES precedes it.
- * - With the option read_only_selects, plain SELECTs (plain_select.h) need no counters. The first other
- *   statement is then treated like the first of the branch.
+ * - Plain SELECTs (plain_select.h) need no counters if the vote proves that the server has no stored function,
+ *   or with the option read_only_selects. SQL_STORE_WRITES then precedes the first other statement. A branch
+ *   relies on the proof only if it has succeeded on that connection before. If it fails all the same, any write
+ *   of the session counts.
  * - A branch that has begun READ ONLY needs no counters. It is still an XA branch, because the server then
  *   refuses COMMIT, implicit commits, and all statements of a deadlock's victim. After any of these,
  *   an ordinary transaction would lose its locks and go on to commit writes.
@@ -39,6 +41,8 @@ enum mariadb_question {
     QUESTION_START,     /* the counters before the application's first statement */
     QUESTION_COUNTS,    /* the counters now */
     QUESTION_READER,    /* whether they are unchanged; if so, the branch commits */
+    QUESTION_PROOF,     /* whether the server has no stored function */
+    QUESTION_PROVEN,    /* whether the server has no stored function; if so, the branch commits */
     QUESTION_RECEIPT,   /* whether the session is still there and takes the receipt */
     QUESTION_ROLLBACKS, /* whether stored code has tried a ROLLBACK */
     QUESTION_FLUSH,     /* whether somebody has reset the counters */
@@ -48,6 +52,9 @@ enum mariadb_question {
     QUESTION_CLEAN_UP,  /* nothing: it follows that answer, which `failure` keeps */
 };
 
+/* How SQL_PROVE has last ended on a connection. */
+enum mariadb_proof { PROOF_UNTRIED, PROOF_WORKS, PROOF_FAILS };
+
 /* It must be the first member of a driver's link, and starts zeroed. */
 struct mariadb_branch {
     struct mariadb_facts facts;
@@ -56,17 +63,20 @@ struct mariadb_branch {
     bool rolled_back;             /* a vote or a failed commit has rolled the branch back */
     bool has_missed_receipt;      /* its INSERT has found the key null */
     bool has_kept_write;          /* QUESTION_UNDO has found one */
-    bool has_committed;           /* QUESTION_READER has done so */
+    bool has_committed;           /* QUESTION_READER or QUESTION_PROVEN has done so */
     struct mariadb_reply failure; /* the reply to the operation's first try */
     /* Hints that a driver may set before an operation */
     bool has_reconnected;
     bool is_writer; /* no counters are needed any more. OP_ASK sets it; a driver may with facts.allows_undo */
     bool is_locker; /* a service's branch that is prepared only for the locks of its queries */
-    bool has_statement;  /* the application has announced a statement */
-    bool has_only_read;  /* its statements so far write nothing, by the option read_only_selects */
-    bool is_announced;   /* it announces them all, and none has come since the commit began */
-    bool refuses_writes; /* the server does, except to temporary tables. Needs facts.allows_undo */
-    bool must_compare;   /* SQL_STORE_ROLLBACKS was handed out, and SQL_COMPARE_ROLLBACKS has not passed */
+    bool has_statement;       /* the application has announced a statement */
+    bool has_only_read;       /* its statements so far are plain SELECTs, which have needed no counters */
+    bool must_prove;          /* the branch has begun with a plain SELECT, and SQL_PROVE has not answered */
+    bool lacks_start;         /* a statement that may write has run before any reading of the counters */
+    bool is_announced;        /* it announces them all, and none has come since the commit began */
+    bool refuses_writes;      /* the server does, except to temporary tables. Needs facts.allows_undo */
+    bool must_compare;        /* SQL_STORE_ROLLBACKS was handed out, and SQL_COMPARE_ROLLBACKS has not passed */
+    enum mariadb_proof proof; /* the vote updates it */
     char last_error[MARIADB_TEXT_SIZE]; /* of the application's last call before the commit; "": none */
 };
 

@@ -1,4 +1,4 @@
-/* plain_select: recognizes the statements that need no counters under the option read_only_selects. Pure.
+/* plain_select: recognizes the statements that can write only through a view with a stored function. Pure.
  *
  * A text must pass in every sql_mode and character set, because libtx does not know the session's. The time is
  * linear in its length. */

@@ -48,7 +48,7 @@ static const struct {
     {MARIADB_NOTA, MARIADB_XA_REMEDY},
     {1440, "check whether another program uses this branch's name"},
     {MARIADB_NO_VALUE, "reply with the first value of the first row, unchanged"},
-    {1792, "begin it without READ ONLY if it must write"},
+    {MARIADB_IN_READ_ONLY, "begin it without READ ONLY if it must write"},
     {1969, "see max_statement_time"},
     {3024, "see max_execution_time"},
 };

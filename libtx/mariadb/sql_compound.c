@@ -49,6 +49,10 @@
 #define ONLY_IF(condition) "SET STATEMENT sql_notes = IF(" condition ", 1, 2) FOR "
 #define IN_UTC_ONLY_IF(condition) "SET STATEMENT time_zone = IF(" condition ", '+00:00', NULL) FOR "
 
+/* See sql/setup-mariadb.sql. It reads an Aria table, after which the server refuses SAVEPOINT. So only a vote
+ * may send it. */
+#define PROVE "CALL assent.prove_no_function()"
+
 #define NOTE_CONDITION COUNT_CONDITIONS "IF " CONDITIONS " > 0 THEN " STORE_LAST_CONDITION "END IF; "
 
 /* Selects the columns as one text of digits, hexadecimal digits and commas. The session's character set for
@@ -245,6 +249,10 @@ static int mariadb_sql_parts(const struct mariadb_facts *f, enum mariadb_sql whi
     case SQL_END_READ_ONLY:
     case SQL_HOLD:
         return mariadb_sql_end_reader(f, which == SQL_END_READ_ONLY, to, size);
+    case SQL_PROVE:
+        return snprintf(to, size, PROVE);
+    case SQL_PROVE_AND_COMMIT:
+        return snprintf(to, size, PROVE "; XA END %s; XA COMMIT %s ONE PHASE", f->xid, f->xid);
     case SQL_CHECK_AND_PREPARE:
         return mariadb_sql_check_and_prepare(f, to, size);
     case SQL_PREPARE:
@@ -275,7 +283,8 @@ static int mariadb_sql_limit_idling(const struct mariadb_facts *f, enum mariadb_
 /* Writes a compound statement. If the driver may reconnect, a statement that ends the branch first checks the
  * session, for two reasons. A repeated commit finds no branch, and that would look like a refusal. And XA
  * COMMIT from another session can answer OK without committing. A rollback that begins with XA END needs no
- * check, because that works only in the branch's own session. */
+ * check, because that works only in the branch's own session. The proof always has the check, because it would
+ * begin a transaction in a session that was reset and has no autocommit. */
 static void mariadb_sql_compound(const struct mariadb_facts *f, enum mariadb_sql which,
                                  char sql[MARIADB_SQL_SIZE])
 {
@@ -283,9 +292,10 @@ static void mariadb_sql_compound(const struct mariadb_facts *f, enum mariadb_sql
         which == SQL_BEGIN || which == SQL_LEARN || which == SQL_BEGIN_KNOWN || which == SQL_BEGIN_WRITER;
     bool rolls_back =
         which == SQL_END_AND_ROLLBACK || which == SQL_NOTE_AND_ROLLBACK || which == SQL_CHECK_UNDO;
+    bool proves = which == SQL_PROVE || which == SQL_PROVE_AND_COMMIT;
     int n = snprintf(sql, MARIADB_SQL_SIZE, "BEGIN NOT ATOMIC ");
 
-    if (f->may_reconnect && !begins && !rolls_back)
+    if (proves || (f->may_reconnect && !begins && !rolls_back))
         n += snprintf(sql + n, MARIADB_SQL_SIZE - (size_t)n,
                       "IF NOT (" IS_KNOWN ") THEN " FAIL("other session") "END IF; ", f->session.marker,
                       f->session.thread, MARIADB_OTHER_SESSION);

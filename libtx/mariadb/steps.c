@@ -42,7 +42,8 @@ struct mariadb_memory {
     struct mariadb_session_facts session;
     unsigned full_begins_left; /* see FULL_BEGINS */
     unsigned writers_missing;  /* see WRITERS_IN_A_ROW; 0: libtx expects a writer */
-    bool has_moved;            /* its branches have run in different sessions, as behind a proxy */
+    enum mariadb_proof proof;
+    bool has_moved; /* its branches have run in different sessions, as behind a proxy */
 };
 
 _Static_assert((int)MARIADB_SQL_SIZE <= (int)CONN_SQL_SIZE, "a statement fits into a request");
@@ -172,6 +173,7 @@ static enum mariadb_sql mariadb_steps_begin(struct txn_branch *b)
         m->facts.is_read_only && m->facts.allows_undo && (d->has_compounds || !m->facts.may_reconnect);
     m->is_announced = m->facts.has_sent_no_xa =
         (b->exchange->flags & TXN_ANNOUNCED) != 0 && mariadb_steps_announces(conn);
+    m->proof = d->has_compounds ? memory->proof : PROOF_FAILS;
     if (memory->full_begins_left == 0)
         m->facts.session = memory->session;
     first = mariadb_begin_start(b, d, m->facts.is_read_only ? m->refuses_writes : expects_write);
@@ -308,20 +310,27 @@ static enum mariadb_sql mariadb_steps_take_undo(struct txn_branch *b, const stru
     return SQL_NONE;
 }
 
-/* Returns whether the option read_only_selects lets this statement run without the counters. That includes a
- * statement such as SHOW WARNINGS after a plain SELECT, because reading the counters would reset its answer. */
-static bool mariadb_steps_only_reads(const struct txn_branch *b, const char *sql)
+/* Notes whether the statement is a plain SELECT that may run without the counters. That includes a statement
+ * such as SHOW WARNINGS after one, because reading the counters would reset its answer. */
+static void mariadb_steps_note_select(const struct txn_branch *b, const char *sql)
 {
-    const struct mariadb_branch *m = b->link;
+    struct mariadb_branch *m = b->link;
+    bool is_declared = b->txn->client->has_read_only_selects, is_plain = false;
 
-    if (!b->txn->client->has_read_only_selects || !m->is_announced || m->facts.is_read_only || sql == NULL)
-        return false;
-    return plain_select_matches(sql) ||
-           (m->has_only_read && plain_select_is_aside(sql) && !mariadb_statement_may_hide_rollback(sql));
+    if ((is_declared || m->proof != PROOF_FAILS) && m->is_announced && sql != NULL)
+        is_plain = plain_select_matches(sql) || (m->has_only_read && plain_select_is_aside(sql) &&
+                                                 !mariadb_statement_may_hide_rollback(sql));
+    m->has_only_read = is_plain && (is_declared || m->proof == PROOF_WORKS);
+    /* If the branch has begun with the counters, they also cover the earlier SELECTs. */
+    m->must_prove = !is_declared && (is_plain || (m->must_prove && m->facts.is_uncounted));
 }
 
-/* Takes each statement up to the first that may write. If that is a write, a branch that began without the
- * counters is presumed to be a writer. So is one whose statement would notice that they were read. */
+/* Takes each statement up to the first that may write, and returns the statement that must precede it.
+ *
+ * A branch that has begun without the counters is presumed to be a writer if it begins with a write. After a
+ * SELECT only the option allows that, because an UPDATE without rows would be prepared, and lose its gap locks.
+ * The counters are also left out before an INSERT of values, which is all but sure to write, and before a
+ * statement that would notice their reading. */
 static enum mariadb_sql mariadb_steps_take_first(const struct txn_branch *b, const char *sql)
 {
     struct mariadb_steps *l = b->link;
@@ -329,16 +338,18 @@ static enum mariadb_sql mariadb_steps_take_first(const struct txn_branch *b, con
     bool is_write = sql != NULL && mariadb_statement_is_write(sql), follows_read = m->has_only_read;
 
     m->has_statement = true;
-    m->has_only_read = mariadb_steps_only_reads(b, sql);
     if (m->facts.is_read_only)
         return SQL_NONE;
+    mariadb_steps_note_select(b, sql);
     mariadb_steps_memory(b)->writers_missing =
         is_write || m->has_only_read ? l->writers_missing : WRITERS_IN_A_ROW;
     if (m->has_only_read || !m->facts.is_uncounted)
         return SQL_NONE;
-    m->is_writer = (is_write && mariadb_steps_may_presume(b)) ||
-                   (follows_read && sql != NULL && plain_select_looks_back(sql));
-    return m->is_writer ? SQL_NONE : SQL_STORE_WRITES;
+    m->is_writer = is_write && mariadb_steps_may_presume(b) && !m->must_prove;
+    m->lacks_start = follows_read && !m->is_writer && sql != NULL &&
+                     ((mariadb_steps_may_presume(b) && mariadb_statement_inserts_values(sql)) ||
+                      plain_select_looks_back(sql));
+    return m->is_writer || m->lacks_start ? SQL_NONE : SQL_STORE_WRITES;
 }
 
 /* A service's reader ends with its vote, but the caller commits later. So prepare one that locks. */
@@ -482,6 +493,8 @@ static enum mariadb_sql mariadb_steps_take_reply(struct txn_branch *b, struct ma
         return SQL_LEARN;
     }
     next = mariadb_branch_continue(b, r);
+    if (b->exchange->conn != NULL)
+        mariadb_steps_memory(b)->proof = l->branch.proof;
     if (next == SQL_NONE && mariadb_branch_finish(b, r))
         conn_close(b);
     return next;

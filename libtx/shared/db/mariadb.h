@@ -82,6 +82,7 @@ enum {
     MARIADB_RB_TIMEOUT = 1613,
     MARIADB_RB_DEADLOCK = 1614,
     MARIADB_NOT_DURABLE = 1690,   /* a number is out of range; see xa_receipt_format() */
+    MARIADB_IN_READ_ONLY = 1792,  /* the transaction is READ ONLY */
     MARIADB_NO_SUCH_QUERY = 1957, /* KILL QUERY ID came too late */
     MARIADB_KILL_DENIED = 1979,   /* KILL QUERY ID: the query belongs to another user */
     MARIADB_CONNECTION_LOST = 2013,

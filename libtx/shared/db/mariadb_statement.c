@@ -138,6 +138,12 @@ static bool statement_mentions(const char *s, const char *const *words)
     return false;
 }
 
+bool mariadb_statement_inserts_values(const char *sql)
+{
+    return statement_begins_with(sql, (const char *const[]){"INSERT", "REPLACE", NULL}) &&
+           !statement_mentions(sql, (const char *const[]){"SELECT", "TABLE", NULL});
+}
+
 bool mariadb_statement_may_hide_rollback(const char *sql)
 {
     static const char *const simple[] = {"SET", "RELEASE", "ROLLBACK", "COMMIT", "SHOW", "GET", "DO", NULL};

@@ -21,6 +21,8 @@ bool mariadb_statement_executes_others(const char *sql);
 bool mariadb_statement_may_hide_rollback(const char *sql);
 /* Whether the statement certainly is an INSERT, UPDATE, DELETE or REPLACE. */
 bool mariadb_statement_is_write(const char *sql);
+/* Whether the statement is an INSERT or REPLACE whose rows come from no query. */
+bool mariadb_statement_inserts_values(const char *sql);
 /* Whether the session's counters show all that the statement changes, and reading them before and after it
  * changes no result. It would change those of ROW_COUNT(), FOUND_ROWS() and the count of warnings. */
 bool mariadb_statement_can_be_counted(const char *sql);

@@ -161,6 +161,7 @@ TEST(test_row_counts_and_warnings_keep_their_answers)
         txn *t;
 
         renew();
+        assert_writes(true);
         t = begin(0, true);
         work("SELECT CONCAT(id, 'x') + 0 FROM accounts WHERE id BETWEEN 1 AND 3");
         if (cases[i].between != NULL)

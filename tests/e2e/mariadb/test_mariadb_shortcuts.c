@@ -58,11 +58,11 @@ static void assert_loads(int way, bool is_alone, bool fails)
         work(checks_off);
     if (way == 2)
         query(my, checks_off);
-    assert_int_equal(
-        attempt(fails ? "INSERT INTO loaded VALUES (1), (1)" : "INSERT INTO loaded VALUES (1), (2)") != 0,
-        fails);
+    work("INSERT INTO loaded VALUES (1), (2)");
+    if (fails)
+        assert_int_equal(attempt("INSERT INTO loaded VALUES (1)"), 1062);
     assert_ends(t, commits ? TX_OK : TX_EROLLBACK, commits, commits);
-    assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM loaded"), fails ? 0 : 2);
+    assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM loaded"), commits ? 2 : 0);
     world_sql(kit.bank[1], "DROP TABLE loaded");
 }
 
