@@ -79,7 +79,7 @@ enum tx_ability {
      */
     TX_COPY_VALUE = 16,
     /* MariaDB and MySQL, with TX_RAISES_ERRORS: tx_conn_announce() precedes each statement. Without that call,
-     * a branch that has written may count as empty. */
+     * a branch that has written may count as empty or as a reader. */
     TX_ANNOUNCES = 32,
     /* MariaDB: the driver never reconnects or resets the session during an operation. That saves checks. */
     TX_ONE_SESSION = 64,

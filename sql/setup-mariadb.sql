@@ -75,11 +75,19 @@ DELIMITER //
 -- if this procedure succeeds, a branch of such statements has written nothing. MariaDB's own functions in sys write no
 -- data. The first condition holds for every row, and lets the server skip the procedures in the index.
 CREATE PROCEDURE IF NOT EXISTS assent.prove_no_function() READS SQL DATA SQL SECURITY DEFINER
-IF EXISTS (SELECT 1 FROM mysql.proc FORCE INDEX (PRIMARY)
-           WHERE db > _utf8mb3 X'00' AND type <> 'PROCEDURE' AND (db <> 'sys' OR definer <> 'mariadb.sys@localhost'))
-THEN
-    SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server has a stored function';
-END IF //
+BEGIN
+    -- The server refuses the savepoint if the application itself has read an Aria table.
+    DECLARE CONTINUE HANDLER FOR 1178, 1305 BEGIN END;
+    SAVEPOINT assent_proof;
+    IF EXISTS (SELECT 1 FROM mysql.proc FORCE INDEX (PRIMARY)
+               WHERE db > _utf8mb3 X'00' AND type <> 'PROCEDURE' AND (db <> 'sys' OR definer <> 'mariadb.sys@localhost'))
+    THEN
+        -- The branch may have written, so take the table's engine, Aria, out of it again. Otherwise the server would
+        -- not commit the branch in step with its binary log.
+        ROLLBACK TO SAVEPOINT assent_proof;
+        SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'This server has a stored function';
+    END IF;
+END //
 
 BEGIN NOT ATOMIC
     DECLARE rest TEXT CHARACTER SET utf8mb4 DEFAULT @databases;

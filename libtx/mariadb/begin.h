@@ -1,6 +1,7 @@
 /* begin: begins a direct MariaDB or MySQL branch, and remembers its session for the next one. It does no I/O.
  *
  *   a known session ─▶ SQL_BEGIN_WRITER or SQL_BEGIN_KNOWN ─ fails ─▶ SQL_LEARN ─ no branch ─▶ SQL_BEGIN
+ *                       SQL_BEGIN_WRITER on MariaDB ─ its check fails ─▶ SQL_BEGIN
  *   any other       ─▶ SQL_BEGIN
  *
  * The two statements for a known session fail in any other session, and if the settings are no longer safe. So

@@ -96,7 +96,7 @@ static enum mariadb_sql mariadb_ask_reader(struct txn_branch *b)
 {
     struct mariadb_branch *m = b->link;
 
-    if (!m->is_announced || !m->facts.dialect->has_compounds || !txn_is_lone(b->txn))
+    if (!m->is_announced || !m->facts.dialect->has_compounds || !txn_is_lone(b->txn) || m->must_prove)
         return mariadb_ask_counts(m);
     m->question = QUESTION_READER;
     return SQL_END_READ_ONLY;
@@ -110,11 +110,11 @@ static enum mariadb_sql mariadb_ask_writer(struct mariadb_branch *m)
     return m->facts.has_sent_no_xa ? SQL_RECEIPT : SQL_ASK_SESSION;
 }
 
-/* Commits a lone reader in the same statement, if nothing else is left to check. */
+/* Commits a lone reader in the statement that makes the proof. */
 static enum mariadb_sql mariadb_ask_proof(struct txn_branch *b)
 {
     struct mariadb_branch *m = b->link;
-    bool commits = m->has_only_read && m->is_announced && txn_is_lone(b->txn);
+    bool commits = m->is_announced && txn_is_lone(b->txn);
 
     m->question = commits ? QUESTION_PROVEN : QUESTION_PROOF;
     return commits ? SQL_PROVE_AND_COMMIT : SQL_PROVE;
@@ -131,9 +131,9 @@ static enum mariadb_sql mariadb_start_ask(struct txn_branch *b)
     }
     if (m->is_writer)
         return mariadb_ask_writer(m);
-    if (m->lacks_start) /* it compares them with 0, so any write of the session counts */
+    if (m->lacks_start) /* facts.begun is 0, so any write of the session counts */
         return mariadb_ask_counts(m);
-    if (m->must_prove)
+    if (m->must_prove && m->has_only_read)
         return mariadb_ask_proof(b);
     if (!m->facts.is_uncounted)
         return mariadb_ask_reader(b);
@@ -294,6 +294,17 @@ static void mariadb_test_conditions(struct txn_branch *b, struct mariadb_reply *
     }
 }
 
+/* Whether the receipt came first, and may have failed in another session. MariaDB checks only read_only before
+ * the session. */
+static bool mariadb_may_have_failed_elsewhere(const struct mariadb_facts *f, const struct mariadb_reply *r)
+{
+    if (!f->has_sent_no_xa || r->is_midway)
+        return false;
+    if (f->dialect->has_compounds)
+        return !f->has_receipt && r->error == MARIADB_SERVER_READ_ONLY;
+    return r->error != 0 && r->error != MARIADB_UNDONE;
+}
+
 /* Establishes from the reply to a prepare or commit whether the session was still in the branch, and translates
  * the server's XA errors to MARIADB_ENDED or MARIADB_UNDONE. A deadlock's victim is still in the branch, but
  * can only be rolled back. */
@@ -315,9 +326,8 @@ static void mariadb_take_vote(struct txn_branch *b, struct mariadb_reply *r)
         mariadb_translate_ending(r);
     if (b->op == OP_PREPARE && m->question == QUESTION_CHECK && r->error != MARIADB_UNDONE)
         return; /* SQL_ASK also works outside the branch */
-    if (!m->facts.dialect->has_compounds && m->facts.has_sent_no_xa && !r->is_midway && r->error != 0 &&
-        r->error != MARIADB_UNDONE)
-        return; /* the receipt came first, and may have failed in another session */
+    if (mariadb_may_have_failed_elsewhere(&m->facts, r))
+        return;
     m->facts.in_branch = m->facts.in_branch || (r->error != MARIADB_ENDED && !mariadb_is_lost(r->error));
 }
 
@@ -365,36 +375,55 @@ static enum mariadb_sql mariadb_resume(struct txn_branch *b, struct mariadb_repl
     return next;
 }
 
-/* Takes the reply to the proof. If the server has a function, or the procedure is missing or forbidden, the
- * counters decide. */
+/* Whether the proof has failed for a lasting reason: the server has a function, or the procedure is missing or
+ * forbidden. */
+static bool mariadb_denies_proof(unsigned error)
+{
+    return error != 0 && error != MARIADB_ENDED && error != MARIADB_UNDONE && error != MARIADB_INTERRUPTED &&
+           error != MARIADB_STATEMENT_TIMEOUT && error != MARIADB_LOCK_TIMEOUT && error != MARIADB_DEADLOCK &&
+           !mariadb_is_lost(error);
+}
+
+/* Takes the reply to the proof. If the server denies it, the counters decide. Without their first reading, a
+ * reader can pass for a writer. XA PREPARE would then release its shared locks, so the vote fails if the branch
+ * may have any. */
 static enum mariadb_sql mariadb_continue_proof(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_branch *m = b->link;
 
-    if (r->error == MARIADB_ENDED || r->error == MARIADB_UNDONE || mariadb_is_lost(r->error))
-        return SQL_NONE;
-    if (r->error != 0) {
-        m->lacks_start = m->facts.is_uncounted && m->proof == PROOF_WORKS;
-        m->has_only_read = false;
+    if (r->error == 0) {
+        m->proof = PROOF_WORKS;
+        m->must_prove = false;
     }
-    m->proof = r->error == 0 ? PROOF_WORKS : PROOF_FAILS;
-    m->must_prove = false;
-    return r->error == 0 && m->question == QUESTION_PROVEN ? SQL_NONE : mariadb_resume(b, r);
+    if (!mariadb_denies_proof(r->error))
+        return SQL_NONE;
+    m->proof = PROOF_FAILS;
+    if (!m->has_only_read && !txn_is_lone(b->txn)) {
+        r->error = MARIADB_UNPROVEN;
+        return SQL_NONE;
+    }
+    m->must_prove = m->has_only_read = false;
+    m->lacks_start = m->facts.is_uncounted;
+    if (m->lacks_start)
+        m->facts.begun.writes = 0;
+    return mariadb_resume(b, r);
 }
 
-/* Without the branch's start, the writes that the counters show may be older. So the receipt follows at once,
- * and if the server refuses it because the branch is READ ONLY, the branch is a reader after all. Returns
- * whether the reply has changed the branch's role. */
-static bool mariadb_revise_writer(struct mariadb_branch *m, const struct mariadb_reply *r)
+/* Takes a reply for a branch with lacks_start, whose counters may show the writes of earlier transactions. Such
+ * a branch is presumed to be a writer, and inserts its receipt next. If the server refuses that because the
+ * branch is READ ONLY, the branch is a reader after all. Returns whether its role has changed. */
+static bool mariadb_revise_role(struct txn_branch *b, const struct mariadb_reply *r)
 {
+    struct mariadb_branch *m = b->link;
+
     if (m->question == QUESTION_RECEIPT && r->error == MARIADB_IN_READ_ONLY) {
-        m->is_writer = false;
+        b->is_presumed = m->is_writer = false;
         m->refuses_writes = true;
         return true;
     }
     if (m->is_writer || m->question != QUESTION_COUNTS || r->error != 0)
         return false;
-    m->is_writer = mariadb_has_written(&m->facts, r);
+    b->is_presumed = m->is_writer = mariadb_has_written(&m->facts, r);
     return m->is_writer;
 }
 
@@ -417,8 +446,11 @@ static enum mariadb_sql mariadb_continue_ask(struct txn_branch *b, struct mariad
     }
     if (is_proof)
         return mariadb_continue_proof(b, r);
-    if (m->lacks_start && mariadb_revise_writer(m, r))
+    if (m->lacks_start && mariadb_revise_role(b, r))
         return mariadb_resume(b, r);
+    if (m->must_prove && !m->is_writer && m->question == QUESTION_COUNTS && r->error == 0 &&
+        !mariadb_has_written(&m->facts, r))
+        return mariadb_ask_proof(b);
     if (m->question == QUESTION_COUNTS && !m->is_writer && mariadb_may_hide_writes(b, r)) {
         m->question = QUESTION_FLUSH;
         return SQL_CONFIRM_COUNTERS;
@@ -555,7 +587,7 @@ static void mariadb_take_ask(struct txn_branch *b, struct mariadb_reply *r)
         return;
     m->facts.has_receipt = m->question == QUESTION_RECEIPT;
     m->has_committed = m->question == QUESTION_READER || m->question == QUESTION_PROVEN;
-    if (!m->is_writer && !m->has_committed)
+    if (!m->is_writer && !m->has_committed && m->question != QUESTION_PROOF)
         m->is_writer = m->question == QUESTION_FLUSH ? !r->rows : mariadb_has_written(&m->facts, r);
     b->wrote = m->is_writer;
     /* The server does not show whether a reader has locked rows. */
@@ -604,12 +636,12 @@ void mariadb_branch_explain(struct txn_branch *b, const struct mariadb_reply *r)
 {
     const struct mariadb_branch *m = b->link;
     bool is_own =
-        r->error == MARIADB_NOT_DURABLE || (r->error >= MARIADB_READ_ONLY && r->error <= MARIADB_NEEDS_AGENT);
+        r->error == MARIADB_NOT_DURABLE || (r->error >= MARIADB_READ_ONLY && r->error <= MARIADB_UNPROVEN);
 
     mariadb_explain(&b->cause, b->resource, m->question == QUESTION_RECEIPT ? OP_COMMIT : b->op, r);
     b->detail = cause_of_database("", is_own ? 0 : r->error);
-    b->detail.is_temporary |=
-        r->error == MARIADB_UNDONE || r->error == MARIADB_LATE || r->error == MARIADB_SERVER_READ_ONLY;
+    b->detail.is_temporary |= r->error == MARIADB_UNDONE || r->error == MARIADB_LATE ||
+                              r->error == MARIADB_UNPROVEN || r->error == MARIADB_SERVER_READ_ONLY;
 }
 
 bool mariadb_branch_finish(struct txn_branch *b, struct mariadb_reply *r)

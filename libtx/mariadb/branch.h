@@ -13,9 +13,8 @@
  *   not pass for a writer: it would lose its shared locks, and make another branch prepare. So unless the first
  *   statement is a write, SQL_STORE_WRITES precedes it.
  * - Plain SELECTs (plain_select.h) need no counters if the vote proves that the server has no stored function,
- *   or with the option read_only_selects. SQL_STORE_WRITES then precedes the first other statement. A branch
- *   relies on the proof only if it has succeeded on that connection before. If it fails all the same, any write
- *   of the session counts.
+ *   or with the option read_only_selects. SQL_STORE_WRITES then precedes the first other statement. Until the
+ *   proof has succeeded on a connection, only a branch that has begun with the counters tries it.
  * - A branch that has begun READ ONLY needs no counters. It is still an XA branch, because the server then
  *   refuses COMMIT, implicit commits, and all statements of a deadlock's victim. After any of these,
  *   an ordinary transaction would lose its locks and go on to commit writes.
@@ -71,7 +70,7 @@ struct mariadb_branch {
     bool is_locker; /* a service's branch that is prepared only for the locks of its queries */
     bool has_statement;       /* the application has announced a statement */
     bool has_only_read;       /* its statements so far are plain SELECTs, which have needed no counters */
-    bool must_prove;          /* the branch has begun with a plain SELECT, and SQL_PROVE has not answered */
+    bool must_prove;          /* plain SELECTs have run unchecked, and SQL_PROVE has not answered */
     bool lacks_start;         /* a statement that may write has run before any reading of the counters */
     bool is_announced;        /* it announces them all, and none has come since the commit began */
     bool refuses_writes;      /* the server does, except to temporary tables. Needs facts.allows_undo */

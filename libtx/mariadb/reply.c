@@ -49,7 +49,7 @@ static const struct {
     {1440, "check whether another program uses this branch's name"},
     {MARIADB_NO_VALUE, "reply with the first value of the first row, unchanged"},
     {MARIADB_IN_READ_ONLY, "begin it without READ ONLY if it must write"},
-    {1969, "see max_statement_time"},
+    {MARIADB_STATEMENT_TIMEOUT, "see max_statement_time"},
     {3024, "see max_execution_time"},
 };
 
@@ -77,6 +77,9 @@ static const char *mariadb_own_text(unsigned error)
         return "the connection was used during the commit; wait for all statements before you commit";
     case MARIADB_HID_ROLLBACK:
         return MARIADB_HIDDEN_END_TEXT;
+    case MARIADB_UNPROVEN:
+        return "the server now has a stored function, or refuses assent.prove_no_function(), so the first "
+               "queries may have written; retry the transaction";
     case MARIADB_NOT_DURABLE:
         return MARIADB_NOT_DURABLE_TEXT;
     case MARIADB_OTHER_SESSION:

@@ -25,6 +25,7 @@ enum {
     MARIADB_UNSAFE = 30011,        /* the vote has found the setting that `text` describes */
     MARIADB_NEEDS_AGENT = 30012,   /* a crash could leave a private branch prepared */
     MARIADB_KEPT_WRITE = 30013,    /* SQL_CHECK_UNDO has found the warning MARIADB_NOT_UNDONE */
+    MARIADB_UNPROVEN = 30014,      /* the branch has relied on SQL_PROVE, which has stopped working */
 };
 
 /* An option of the server forbids the statement. For libtx's own statements, that option is read_only. */

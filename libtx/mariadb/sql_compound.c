@@ -1,6 +1,5 @@
 /* sql_compound: a branch's SQL for MariaDB. Each text is one statement, which tests its own conditions. A
  * compound statement ends at the first error. */
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -49,8 +48,8 @@
 #define ONLY_IF(condition) "SET STATEMENT sql_notes = IF(" condition ", 1, 2) FOR "
 #define IN_UTC_ONLY_IF(condition) "SET STATEMENT time_zone = IF(" condition ", '+00:00', NULL) FOR "
 
-/* See sql/setup-mariadb.sql. It reads an Aria table, after which the server refuses SAVEPOINT. So only a vote
- * may send it. */
+/* See sql/setup-mariadb.sql. After its success the server refuses SAVEPOINT, and no longer commits in step with
+ * its binary log. So it must be the last check of a reader. */
 #define PROVE "CALL assent.prove_no_function()"
 
 #define NOTE_CONDITION COUNT_CONDITIONS "IF " CONDITIONS " > 0 THEN " STORE_LAST_CONDITION "END IF; "
@@ -61,8 +60,7 @@
 #define SELECT_ONE_VALUE(columns, from) \
     "SET STATEMENT character_set_results = utf8mb4 FOR SELECT CONCAT_WS(',', " columns ") v" from " LIMIT 1"
 
-/* A function that returns a length writes the parts of a compound statement, without BEGIN NOT ATOMIC and END.
- */
+/* The functions that return a length write the parts of a compound statement, which another function wraps. */
 
 static int mariadb_sql_receipt(const struct mariadb_facts *f, char *to, size_t size)
 {
@@ -70,18 +68,18 @@ static int mariadb_sql_receipt(const struct mariadb_facts *f, char *to, size_t s
 }
 
 /* A receipt that also checks the session, the branch and the settings, for facts.has_sent_no_xa. These checks
- * must precede the INSERT, because a failed INSERT would undo a successful bulk load. As in
- * xa_receipt_format(), the settings count only on the server with the session's stamp. */
+ * must precede the INSERT, because a failed INSERT would undo a successful bulk load.
+ *
+ * With binlog_format = STATEMENT, a restore runs the checks again, so they accept the pseudo_slave_mode that
+ * mariadb-binlog sets. A replica ignores SET STATEMENT. */
 static int mariadb_sql_checked_receipt(const struct mariadb_facts *f, char *to, size_t size)
 {
-    char or_elsewhere[sizeof MARIADB_STAMP + 64] = "", guard[XA_KEY_SQL_SIZE + 384];
+    char guard[XA_KEY_SQL_SIZE + 384];
 
-    if (!f->session.no_binlog)
-        snprintf(or_elsewhere, sizeof or_elsewhere, " AND @@sync_binlog = 1 OR " MARIADB_STAMP " <> %" PRIu64,
-                 f->session.stamp);
     snprintf(guard, sizeof guard,
-             IN_UTC_ONLY_IF(IS_KNOWN " AND @@in_transaction AND " HAS_CHECKS " AND (" MARIADB_FORCES_LOG "%s)"),
-             f->session.marker, f->session.thread, or_elsewhere);
+             IN_UTC_ONLY_IF(IS_KNOWN " AND @@in_transaction AND " HAS_CHECKS " AND " MARIADB_FORCES_LOG "%s"),
+             f->session.marker, f->session.thread,
+             f->session.no_binlog ? "" : " AND @@sync_binlog = 1 OR @@pseudo_slave_mode");
     return snprintf(to, size, XA_RECEIPT_INSERT("%s", "CONNECTION_ID()"), guard, "", f->key);
 }
 

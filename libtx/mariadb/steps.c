@@ -315,14 +315,14 @@ static enum mariadb_sql mariadb_steps_take_undo(struct txn_branch *b, const stru
 static void mariadb_steps_note_select(const struct txn_branch *b, const char *sql)
 {
     struct mariadb_branch *m = b->link;
-    bool is_declared = b->txn->client->has_read_only_selects, is_plain = false;
+    bool is_declared = b->txn->client->has_read_only_selects;
+    bool may_prove = m->proof == PROOF_WORKS || (m->proof == PROOF_UNTRIED && !m->facts.is_uncounted);
 
-    if ((is_declared || m->proof != PROOF_FAILS) && m->is_announced && sql != NULL)
-        is_plain = plain_select_matches(sql) || (m->has_only_read && plain_select_is_aside(sql) &&
-                                                 !mariadb_statement_may_hide_rollback(sql));
-    m->has_only_read = is_plain && (is_declared || m->proof == PROOF_WORKS);
+    m->has_only_read = (is_declared || may_prove) && m->is_announced && sql != NULL &&
+                       (plain_select_matches(sql) || (m->has_only_read && plain_select_is_aside(sql) &&
+                                                      !mariadb_statement_may_hide_rollback(sql)));
     /* If the branch has begun with the counters, they also cover the earlier SELECTs. */
-    m->must_prove = !is_declared && (is_plain || (m->must_prove && m->facts.is_uncounted));
+    m->must_prove = !is_declared && (m->has_only_read || (m->must_prove && m->facts.is_uncounted));
 }
 
 /* Takes each statement up to the first that may write, and returns the statement that must precede it.
@@ -349,6 +349,7 @@ static enum mariadb_sql mariadb_steps_take_first(const struct txn_branch *b, con
     m->lacks_start = follows_read && !m->is_writer && sql != NULL &&
                      ((mariadb_steps_may_presume(b) && mariadb_statement_inserts_values(sql)) ||
                       plain_select_looks_back(sql));
+    m->must_prove &= !m->lacks_start;
     return m->is_writer || m->lacks_start ? SQL_NONE : SQL_STORE_WRITES;
 }
 

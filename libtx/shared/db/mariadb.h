@@ -81,10 +81,11 @@ enum {
     MARIADB_IN_TRANSACTION = 1568,  /* SET TRANSACTION came too late */
     MARIADB_RB_TIMEOUT = 1613,
     MARIADB_RB_DEADLOCK = 1614,
-    MARIADB_NOT_DURABLE = 1690,   /* a number is out of range; see xa_receipt_format() */
-    MARIADB_IN_READ_ONLY = 1792,  /* the transaction is READ ONLY */
-    MARIADB_NO_SUCH_QUERY = 1957, /* KILL QUERY ID came too late */
-    MARIADB_KILL_DENIED = 1979,   /* KILL QUERY ID: the query belongs to another user */
+    MARIADB_NOT_DURABLE = 1690,       /* a number is out of range; see xa_receipt_format() */
+    MARIADB_IN_READ_ONLY = 1792,      /* the transaction is READ ONLY */
+    MARIADB_NO_SUCH_QUERY = 1957,     /* KILL QUERY ID came too late */
+    MARIADB_STATEMENT_TIMEOUT = 1969, /* max_statement_time has passed */
+    MARIADB_KILL_DENIED = 1979,       /* KILL QUERY ID: the query belongs to another user */
     MARIADB_CONNECTION_LOST = 2013,
 };
 

@@ -290,39 +290,29 @@ TEST(test_the_write_after_the_commit_fails_only_mariadb)
     step_close(&conn);
 }
 
-/* A replica evaluates the receipt's checks again, in another session, and perhaps with relaxed settings. */
-TEST(test_statements_reach_a_lax_replica_only_mariadb)
+/* With binlog_format = STATEMENT, a restore runs the receipt's INSERT in a session that fails all its checks.
+ */
+TEST(test_receipt_can_be_replayed_only_mariadb)
 {
-    struct world_server *replica =
-        world_server_new(kit.world, "replica", &(struct world_server_options){.dialect = &dialect_mariadb});
+    MYSQL *restore = connect_root();
     struct step_conn conn;
-    char *position;
+    struct tx_request r;
+    txn *t;
 
-    world_sql(
-        replica,
-        "SET GLOBAL server_id = 99, GLOBAL innodb_flush_log_at_trx_commit = 0; CREATE TABLE copied (n int)");
-    world_sql(kit.bank[1], "CREATE TABLE copied (n int); SET GLOBAL binlog_format = STATEMENT");
-    position = world_sql_text(kit.bank[1], "SELECT @@gtid_binlog_pos");
     open_announcing(&conn);
-    world_sql(kit.bank[1], "SET GLOBAL binlog_format = MIXED");
-    for (int is_alone = 0; is_alone < 2; is_alone++) {
-        txn *t = begin_writer(1, &conn, "INSERT INTO copied VALUES (1)");
-
-        if (!is_alone)
-            (void)txn_id(t);
-        assert_int_equal(commit_writer(1, t, NULL), TX_OK);
-    }
-    world_sql(replica,
-              "SET GLOBAL gtid_slave_pos = '%s', GLOBAL replicate_do_table = 'bank.copied,assent.receipt';"
-              "CHANGE MASTER TO master_host = '127.0.0.1', master_port = %u, master_user = 'root',"
-              " master_use_gtid = slave_pos; START SLAVE",
-              position, world_server_port(kit.bank[1]));
-    UNTIL (world_sql_number(replica, "SELECT COUNT(*) FROM copied") == 2, KIT_SETTLE_MS)
-        world_sleep_ms(10);
-    assert_int_equal(
-        world_sql_number(replica, "SELECT COUNT(*) FROM assent.receipt WHERE LENGTH(gid) = %d", XA_KEY_SIZE),
-        2);
-    world_sql(replica, "STOP SLAVE");
-    free(position);
+    t = begin_writer(1, &conn, "INSERT INTO receipts VALUES ('replayed')");
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, NULL), TX_OK);
+    while (txn_step(t, &r) != TX_QUERY)
+        step_serve(t, &r);
+    assert_int_not_equal(mysql_query(restore, r.sql), 0);
+    assert_int_equal(mysql_errno(restore), MARIADB_WRONG_SETTING);
+    query(restore, "SET pseudo_slave_mode = 1"); /* as mariadb-binlog does */
+    query(restore, "BEGIN");
+    query(restore, r.sql);
+    query(restore, "ROLLBACK");
+    step_serve(t, &r);
+    assert_int_equal(step_run(t, NULL), TX_OK);
+    txn_free(t);
+    mysql_close(restore);
     step_close(&conn);
 }

@@ -11,6 +11,7 @@ static void warm_up(void)
 {
     renew();
     assert_writes(true);
+    assert_reads(0, true); /* so the next branch begins with the counters, and tries the proof */
     assert_reads(0, true);
     expect_writer(&conn);
 }
@@ -32,7 +33,8 @@ FIXTURE(close_proof)
     drop_function();
 }
 
-KIT(.mariadb = true);
+KIT(.mariadb = true,
+    .settings = WORLD_ARGS("log-bin=binlog", "sync-binlog=1", "innodb-flush-log-at-trx-commit=3"));
 SUITE(.set_up = open_proof, .tear_down = close_proof);
 
 /* The server may call the function twice for one statement. */
@@ -71,7 +73,7 @@ TEST(test_reader_needs_no_counters_only_mariadb)
     }
 }
 
-/* The first round has no proof yet. */
+/* Of every three rounds, only the last has had a proof. */
 TEST(test_savepoints_work_in_any_mode_only_mariadb)
 {
     for (int i = 0; i < 2 * 3; i++) {
@@ -79,6 +81,8 @@ TEST(test_savepoints_work_in_any_mode_only_mariadb)
 
         if (i % 3 == 0)
             renew();
+        if (i % 3 == 2)
+            warm_up();
         query(my, i < 3 ? "DO 0" : "SET sql_mode = ORACLE");
         t = begin(0, i % 2 == 0);
         work(READ);
@@ -149,22 +153,103 @@ TEST(test_found_rows_keeps_its_answer_only_mariadb)
     world_sql(kit.bank[1], "DELETE FROM receipts");
 }
 
-/* The function appears inside the branch. A lock after the read makes libtx read the counters too late. */
-TEST(test_new_function_is_noticed_only_mariadb)
+/* The server refuses a savepoint while Aria takes part in the transaction. */
+static void assert_lacks_aria(const char *sql)
 {
-    for (int i = 0; i < 2 * 2 * 2; i++) {
+    if (strstr(sql, "XA PREPARE") != NULL || strstr(sql, "INTO assent.receipt") != NULL)
+        query(my, "SAVEPOINT s");
+}
+
+/* With Aria, the server would not commit in step with its binary log. */
+TEST(test_no_writer_keeps_the_engine_of_the_proof_only_mariadb)
+{
+    before_request = assert_lacks_aria;
+    for (int i = 0; i < 2 * 2; i++) {
         txn *t = begin(0, i % 2 == 0);
 
         work(READ);
-        create_function(i < 4 ? "bank" : "sys");
-        work_unchecked(THROUGH_VIEW);
-        if (i / 2 % 2 == 1)
-            work(READ " FOR UPDATE");
+        if (i >= 2)
+            create_function("bank");
+        work(i < 2 ? "INSERT INTO receipts SELECT 'kept'" : THROUGH_VIEW);
         assert_ends(t, TX_OK, 1, 1);
-        assert_reads(0, i % 2 == 0);
         drop_function();
         warm_up();
     }
+}
+
+TEST(test_reader_of_an_aria_table_only_mariadb)
+{
+    world_sql(kit.bank[1], "CREATE TABLE archive ENGINE = Aria AS SELECT 1 AS n");
+    for (int is_alone = 0; is_alone < 2; is_alone++) {
+        txn *t = begin(0, is_alone);
+
+        work("SELECT * FROM archive");
+        assert_ends(t, TX_OK, 0, 0);
+        assert_int_equal(n_counts, 0);
+    }
+}
+
+/* The function appears inside the branch. A lock after the read makes libtx read the counters too late. */
+TEST(test_new_function_is_noticed_only_mariadb)
+{
+    for (int i = 0; i < 2 * 3; i++) {
+        txn *t = begin(0, i % 3 != 0);
+
+        work(READ);
+        create_function(i < 3 ? "bank" : "sys");
+        work_unchecked(THROUGH_VIEW);
+        if (i % 3 == 2)
+            work(READ " FOR UPDATE");
+        assert_ends(t, TX_OK, 1, 1);
+        assert_reads(0, i % 3 != 0);
+        drop_function();
+        warm_up();
+    }
+}
+
+/* The branch may have written, but XA PREPARE would release its lock. */
+TEST(test_new_function_makes_a_locker_retry_only_mariadb)
+{
+    create_function("bank");
+    for (int i = 0; i < 2; i++) {
+        txn *t = begin(0, false);
+        struct tx_cause cause;
+
+        work(READ);
+        work(READ " LOCK IN SHARE MODE");
+        assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+        assert_int_equal(run(t), i == 0 ? TX_EROLLBACK : TX_OK);
+        txn_cause(t, &cause, sizeof cause);
+        txn_free(t);
+        assert_int_equal(cause.is_temporary, i == 0);
+        assert_true(i == 1 || strstr(e.msg, "now has a stored function") != NULL);
+    }
+}
+
+/* A lock on mysql.proc says nothing about functions. */
+TEST(test_proof_that_times_out_is_tried_again_only_mariadb)
+{
+    MYSQL *root = connect_root();
+    txn *t = begin(0, true);
+
+    work(READ);
+    query(my, "SET lock_wait_timeout = 0");
+    query(root, "LOCK TABLES mysql.proc WRITE");
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    assert_int_equal(run(t), TX_EROLLBACK);
+    txn_free(t);
+    query(root, "UNLOCK TABLES");
+    mysql_close(root);
+    assert_reads(0, true);
+    assert_price(2, 0, 0);
+}
+
+/* As with a connection for each request. */
+TEST(test_first_branch_gains_too_only_mariadb)
+{
+    step_renew_mariadb(&conn, ABILITIES);
+    assert_reads(0, true);
+    assert_int_equal(n_counts, 1);
 }
 
 TEST(test_function_outlasts_the_branch_that_called_it_only_mariadb)
@@ -199,20 +284,21 @@ static void assert_counters_decide(void)
     for (int is_alone = 0; is_alone < 2; is_alone++) {
         renew();
         assert_writes(true);
-        assert_reads(0, is_alone);
-        assert_reads(0, true);
-        assert_price(2, 0, 2);
+        for (int i = 0; i < 3; i++)
+            assert_reads(0, is_alone);
+        assert_price(is_alone ? 2 : 4, 0, 2);
     }
 }
 
 TEST(test_counters_decide_without_the_proof_only_mariadb)
 {
     struct world_output o;
+    txn *t;
 
-    create_function("bank");
-    assert_counters_decide();
-    drop_function();
     world_sql(kit.bank[1], "REVOKE " GRANT " FROM app@'127.0.0.1'");
+    t = begin(0, true); /* it relies on the proof, and so is presumed to have written */
+    work(READ);
+    assert_ends(t, TX_OK, 0, 1);
     assert_counters_decide();
     world_sql(kit.bank[1], "DROP PROCEDURE assent.prove_no_function");
     assert_counters_decide();
@@ -222,6 +308,8 @@ TEST(test_counters_decide_without_the_proof_only_mariadb)
     warm_up();
     assert_reads(0, true);
     assert_price(2, 0, 0);
+    create_function("bank");
+    assert_counters_decide();
 }
 
 TEST(test_reader_notices_a_reset_only_mariadb)
@@ -236,6 +324,24 @@ TEST(test_reader_notices_a_reset_only_mariadb)
         assert_reads(0, is_alone);
         warm_up();
     }
+}
+
+TEST(test_write_after_the_proof_is_noticed_only_mariadb)
+{
+    txn *t = begin(0, false);
+    struct tx_request r;
+
+    work(READ);
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    while (txn_step(t, &r) != TX_QUERY || r.user != &conn)
+        step_serve(t, &r);
+    assert_non_null(strstr(r.sql, "prove_no_function"));
+    step_serve(t, &r);
+    work(WRITE);
+    assert_int_equal(run(t), TX_EROLLBACK);
+    assert_non_null(strstr(e.msg, "used during the commit"));
+    txn_free(t);
+    assert_int_equal(kit_receipts(&kit, "kept"), 0);
 }
 
 TEST(test_serializable_reader_keeps_its_locks_only_mariadb)

@@ -13,6 +13,14 @@ FIXTURE(create_function)
 KIT(.mariadb = true);
 SUITE(.open = create_function, .set_up = open_shortcuts, .tear_down = close_shortcuts);
 
+/* Makes libtx expect a reader. On MariaDB, the second branch finds out that the server has a function. */
+static void expect_reader(void)
+{
+    world_await_old_flush(kit.bank[1]);
+    assert_reads(0, true);
+    assert_reads(0, true);
+}
+
 /* TXN_ANNOUNCED */
 
 TEST(test_price_of_a_writer)
@@ -84,8 +92,7 @@ TEST(test_session_without_checks_always_commits)
 
 TEST(test_price_of_a_reader)
 {
-    world_await_old_flush(kit.bank[1]);
-    assert_reads(0, true); /* the guess was wrong */
+    expect_reader();
     assert_reads(0, true);
     assert_price(2, 5, 2);
     assert_reads(0, false);
@@ -105,8 +112,7 @@ TEST(test_unused_partner_leaves_a_reader_alone)
 {
     txn *t;
 
-    world_await_old_flush(kit.bank[1]);
-    assert_reads(0, true);
+    expect_reader();
     t = begin(0, true);
     assert_int_equal(txn_enlist(t, "bank_a", other.conn, TXN_ANNOUNCED, &e), TX_OK);
     assert_int_equal(run(t), TX_OK);
@@ -320,8 +326,7 @@ TEST(test_stray_write_of_a_reader)
     struct tx_request r;
     txn *t;
 
-    world_await_old_flush(kit.bank[1]);
-    assert_reads(0, false);
+    expect_reader();
     t = begin(0, false);
     work(READ);
     assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
