@@ -16,14 +16,14 @@ import (
 	_ "github.com/lib/pq"
 )
 
-const maxClients = 40 // Three drivers share the 200 connections of each PostgreSQL server with the agent.
+const maxClients = 40 // Four drivers share the 200 connections of each PostgreSQL server with the agent.
 
 var ctx = context.Background()
 
 // conn and pool hide the difference between database/sql and pgx's own interface.
 type conn interface {
 	exec(text string, args ...any)
-	readNumber(text string, args ...any)
+	readNumber(text string, args ...any) int
 }
 
 type pool interface {
@@ -43,8 +43,9 @@ type sqlConn struct {
 
 func (c sqlConn) exec(text string, args ...any) { must(c.on.ExecContext(c.ctx, text, args...)) }
 
-func (c sqlConn) readNumber(text string, args ...any) {
-	check(c.on.QueryRowContext(c.ctx, text, args...).Scan(new(int)))
+func (c sqlConn) readNumber(text string, args ...any) (n int) {
+	check(c.on.QueryRowContext(c.ctx, text, args...).Scan(&n))
+	return n
 }
 
 type sqlPool struct{ *sql.DB }
@@ -73,8 +74,9 @@ type pgxConn struct {
 
 func (c pgxConn) exec(text string, args ...any) { must(c.on.Exec(ctx, text, args...)) }
 
-func (c pgxConn) readNumber(text string, args ...any) {
-	check(c.on.QueryRow(ctx, text, args...).Scan(new(int)))
+func (c pgxConn) readNumber(text string, args ...any) (n int) {
+	check(c.on.QueryRow(ctx, text, args...).Scan(&n))
+	return n
 }
 
 type pgxPool struct{ *pgxpool.Pool }
@@ -119,9 +121,12 @@ func openBank(driver, resource string) *bank {
 	if driver == "mysql" {
 		b.dialect, address = mariadb, "app@tcp(127.0.0.1:"+port+")/bank"
 	}
-	if driver == "pgxpool" {
+	if driver == "pgxpool" || driver == "pgxpool_hook" {
 		config := must(pgxpool.ParseConfig(address))
 		config.MaxConns = maxClients
+		if driver == "pgxpool_hook" {
+			config.PrepareConn = chooseTenant
+		}
 		b.pool = pgxPool{must(pgxpool.NewWithConfig(ctx, config))}
 	} else {
 		b.db = must(sql.Open(map[string]string{"pgx": "pgx", "pq": "postgres", "mysql": "mysql"}[driver], address))

@@ -96,6 +96,9 @@ func choose(client *assent.Client, j *journal, b banks, workload, variant string
 		s := openService(b[1])
 		return func(account int) { s.orderPlainly(b[0], account) }
 	}
+	if transaction := b[0].chooseCheckouts(client, workload, variant); transaction != nil {
+		return transaction
+	}
 	panic("there is no variant " + variant + " of " + workload)
 }
 

@@ -1,4 +1,4 @@
-import jakarta.jms.JMSException;
+import jakarta.jms.ConnectionFactory;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
@@ -6,24 +6,26 @@ import java.lang.management.ManagementFactory;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.EnumMap;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
-import java.util.concurrent.Callable;
-import java.util.concurrent.ExecutorService;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
 import java.util.concurrent.Executors;
-import java.util.concurrent.Future;
 import java.util.function.IntConsumer;
 import java.util.function.IntUnaryOperator;
 import java.util.logging.Level;
 import java.util.logging.Logger;
 import javax.sql.DataSource;
+import org.apache.activemq.artemis.jms.client.ActiveMQXAConnectionFactory;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.core.SpringVersion;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.annotation.EnableTransactionManagement;
+import org.springframework.transaction.support.TransactionTemplate;
 
 /**
  * Java's worker, a Spring application. paths/worker.py describes its orders and answers. The JVM runs only one
@@ -33,13 +35,16 @@ final class Application {
     private final Map<Bank, JdbcTemplate> templates = new EnumMap<>(Bank.class);
     /** By the first bank of a transaction, because a plain manager serves only one. */
     private final Map<Bank, Teller> tellers = new EnumMap<>(Bank.class);
-    private final ExecutorService threads = Executors.newCachedThreadPool();
+    private final Map<String, Listener> listeners = new HashMap<>(); // by queue
+    private final Executor threads = Executors.newCachedThreadPool();
     private final Setup setup;
-    private Queues queues; // null until a workload needs the broker
+    private ConnectionFactory broker; // null until a workload needs the broker
 
     @Configuration(proxyBeanMethods = false)
     @EnableTransactionManagement
     static class Transactions {}
+
+    private record Client(Executor thread, IntConsumer transaction) {}
 
     private Application(Setup setup) throws Exception {
         this.setup = setup;
@@ -72,12 +77,24 @@ final class Application {
         System.exit(0);
     }
 
-    private IntConsumer handleMessages(Bank bank) throws JMSException {
-        JdbcTemplate template = templates.get(bank);
-        if (queues == null) {
-            queues = new Queues(setup);
+    /** Opens the listener at its first use. The workload is {@code message} or {@code large_message}. */
+    private Listener findListener(String workload, Bank bank, int account) {
+        if (broker == null) {
+            String url = "tcp://127.0.0.1:" + System.getenv("BENCH_PORT_broker");
+            broker = setup.openBroker(new ActiveMQXAConnectionFactory(url));
         }
-        return account -> tellers.get(bank).handle(queues, template, account);
+        return listeners.computeIfAbsent(workload + "-" + account, queue -> {
+            Teller teller = tellers.get(bank);
+            JdbcTemplate template = templates.get(bank);
+            PlatformTransactionManager manager = setup.transactionManager(template.getDataSource());
+            Listener listener = new Listener(broker, queue, () -> teller.write(template, account));
+            new TransactionTemplate(manager)
+                    .executeWithoutResult(_ -> listener.sendFirst(workload.equals("message") ? 100 : 1_000_000));
+            setup.configure(listener, manager);
+            listener.afterPropertiesSet();
+            listener.start();
+            return listener;
+        });
     }
 
     private IntConsumer choose(String workload, Bank first, Bank last) {
@@ -93,25 +110,33 @@ final class Application {
         };
     }
 
-    private String run(String[] words) throws Exception {
-        IntConsumer transaction = words[1].equals("message")
-                ? handleMessages(Bank.of(words[7]))
-                : choose(words[1], Bank.of(words[7]), Bank.of(words[words.length - 1]));
+    private Client openClient(String[] words, int firstAccount) {
+        if (!words[1].endsWith("message")) {
+            return new Client(threads, choose(words[1], Bank.of(words[7]), Bank.of(words[words.length - 1])));
+        }
+        Listener listener = findListener(words[1], Bank.of(words[7]), firstAccount);
+        return new Client(listener, _ -> listener.handleNext());
+    }
+
+    private String run(String[] words) {
         int count = Integer.parseInt(words[5]);
         int clientCount = Integer.parseInt(words[3]);
         int accounts = Integer.parseInt(words[4]);
+        List<Client> clients = new ArrayList<>();
+        while (clients.size() < clientCount) {
+            clients.add(openClient(words, clients.size() % accounts + 1));
+        }
         double compiled = readCompilingSeconds();
         double start = now();
         double deadline = start + Double.parseDouble(words[6]);
-        List<Callable<List<Double>>> clients = new ArrayList<>();
-        while (clients.size() < clientCount) {
-            int client = clients.size();
-            clients.add(() -> repeat(transaction, n -> (client + n * clientCount) % accounts + 1, count, deadline));
+        List<CompletableFuture<List<Double>>> runs = new ArrayList<>();
+        for (Client client : clients) {
+            int first = runs.size();
+            IntUnaryOperator account = n -> (first + n * clientCount) % accounts + 1;
+            runs.add(CompletableFuture.supplyAsync(
+                    () -> repeat(client.transaction(), account, count, deadline), client.thread()));
         }
-        List<List<Double>> latencies = new ArrayList<>();
-        for (Future<List<Double>> client : threads.invokeAll(clients)) {
-            latencies.add(client.get());
-        }
+        List<List<Double>> latencies = runs.stream().map(CompletableFuture::join).toList();
         double seconds = now() - start;
         return "{\"seconds\": " + seconds + ", \"compiling\": " + (readCompilingSeconds() - compiled)
                 + ", \"latencies\": " + latencies + "}";

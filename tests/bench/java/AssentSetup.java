@@ -5,6 +5,7 @@ import assent.spring.AssentTransactionManager;
 import jakarta.jms.ConnectionFactory;
 import jakarta.jms.XAConnectionFactory;
 import javax.sql.DataSource;
+import org.springframework.jms.listener.DefaultMessageListenerContainer;
 import org.springframework.transaction.PlatformTransactionManager;
 
 /** Assent over HikariCP. Both have their default settings, except for the variants that return early. */
@@ -32,6 +33,13 @@ final class AssentSetup implements Setup {
     @Override
     public ConnectionFactory openBroker(XAConnectionFactory factory) {
         return new AssentConnectionFactory(assent, "broker", factory);
+    }
+
+    @Override
+    public void configure(DefaultMessageListenerContainer container, PlatformTransactionManager manager) {
+        container.setTransactionManager(manager);
+        container.setConnectionFactory(((AssentConnectionFactory) container.getConnectionFactory()).forListeners());
+        container.setCacheLevel(DefaultMessageListenerContainer.CACHE_CONSUMER);
     }
 
     @Override

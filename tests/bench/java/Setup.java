@@ -2,6 +2,7 @@ import jakarta.jms.ConnectionFactory;
 import jakarta.jms.XAConnectionFactory;
 import java.nio.file.Path;
 import javax.sql.DataSource;
+import org.springframework.jms.listener.DefaultMessageListenerContainer;
 import org.springframework.transaction.PlatformTransactionManager;
 
 /** A transaction manager with its pools. Nothing else differs between the contenders. */
@@ -16,6 +17,11 @@ interface Setup {
 
     default ConnectionFactory openBroker(XAConnectionFactory factory) {
         throw new UnsupportedOperationException("this variant is not measured with a broker");
+    }
+
+    /** Gives a container the settings that it has in a Spring Boot application with this manager. */
+    default void configure(DefaultMessageListenerContainer container, PlatformTransactionManager manager) {
+        container.setTransactionManager(manager);
     }
 
     /** Runs in each transfer, before its commit. */

@@ -22,13 +22,6 @@ class Teller {
     }
 
     @Transactional
-    public void handle(Queues queues, JdbcTemplate bank, int account) {
-        queues.receive(account);
-        bank.update(ADD, -1, account);
-        queues.send(account);
-    }
-
-    @Transactional
     public void transfer(JdbcTemplate source, JdbcTemplate target, int account, Setup setup) {
         source.update(ADD, -1, account);
         target.update(ADD, 1, account);

@@ -2,6 +2,7 @@
 import { createRequire } from 'node:module';
 import { createInterface } from 'node:readline';
 import { Client } from 'assent';
+import { listCheckouts } from './checkouts.mjs';
 import { Journal } from './journal.mjs';
 import { closePools, listTransactions, openBanks } from './transfers.mjs';
 
@@ -19,7 +20,8 @@ async function repeat(transaction, count, deadline) {
 const client = new Client(), transactions = listTransactions(client, new Journal());
 
 async function run(driver, workload, variant, clients, accounts, count, seconds, ...resources) {
-  const banks = openBanks(driver, resources), transaction = transactions[workload][variant], start = now();
+  const banks = openBanks(driver, resources), start = now();
+  const transaction = (transactions[workload] ?? listCheckouts(client, workload))[variant];
   const latencies = await Promise.all(Array.from({ length: Number(clients) }, (_, i) =>
     repeat(() => transaction(banks, i % Number(accounts) + 1), Number(count), start + Number(seconds))));
   return { seconds: now() - start, latencies };

@@ -2,6 +2,7 @@
 import { attach } from 'assent';
 import mysql from 'mysql2/promise';
 import pg from 'pg';
+import { chooseTenant, PG_TENANT } from './checkouts.mjs';
 
 const MAX_CLIENTS = 64;
 const LOGIN = { host: '127.0.0.1', user: 'app', database: 'bank' };
@@ -23,12 +24,20 @@ const DRIVERS = {
   },
 };
 
+/** Returns the driver with pools whose hook chooses a tenant for each checkout. The expression `tenant` reads it. */
+function addHook(driver, set, tenant) {
+  return { ...driver, tenant, open: port => driver.open(port).on('acquire', connection => connection.query(chooseTenant(set))) };
+}
+
+DRIVERS.pg_hook = addHook(DRIVERS.pg, 'SET app.tenant', PG_TENANT);
+DRIVERS.mysql2_hook = addHook(DRIVERS.mysql2, 'SET @tenant', '@tenant');
+
 const opened = {};
 
 /** Returns the driver with these resources, and with a bare and an attached pool for each. */
 export function openBanks(name, resources) {
   const driver = DRIVERS[name], open = resource => driver.open(Number(process.env[`BENCH_PORT_${resource}`]));
-  const pairs = resources.map(resource => opened[resource] ??= [open(resource), attach(resource, open(resource))]);
+  const pairs = resources.map(resource => opened[`${name} ${resource}`] ??= [open(resource), attach(resource, open(resource))]);
   return { ...driver, resources, pools: pairs.map(pair => pair[0]), attached: pairs.map(pair => pair[1]) };
 }
 

@@ -46,6 +46,7 @@ class Path:
     suffix: str = ""
     skipped_loads: tuple[Load, ...] = (HOT,)  # They run only on request.
     coordinators: int = 0  # in place of the setting's
+    weight: int = 1  # A transaction counts as this many in the warm-up. The smoke test skips a heavy path.
 
     @property
     def name(self) -> str:
@@ -56,7 +57,7 @@ class Path:
         """The resources that a transaction changes. A worker checks its broker itself."""
         if self.workload in ("read", "read_only", "outside"):
             return ()
-        return self.resources[:1] if self.workload in ("beside_read", "message") else self.resources
+        return self.resources[:1 if self.workload == "beside_read" or "broker" in self.resources else None]
 
     @property
     def has_accounts(self) -> bool:
@@ -83,7 +84,7 @@ class Path:
 
     def count_warm_up(self) -> int:
         """Compilers go by the number of calls, so all variants get the same transactions, not the same time."""
-        return {"java": 4000, "node": 6000}.get(self.language, 0)
+        return {"java": 4000, "node": 6000}.get(self.language, 0) // self.weight
 
 
 WRITE = "One write : the driver's own transaction"
@@ -98,8 +99,10 @@ JOB = "A row and a Redis job : commit, then push"
 CALL = "A call to a service : separate commits"
 WRAPPED = "A transfer through wrapped pools : Assent's own connections"
 OUTSIDE = "A read outside of a transaction : a bare pool"
+CHECKOUTS = "A checkout for each statement : the same code without a transaction"
+LISTENER = "A listener : local transactions"
 GROUPS = [WRITE, READ, READ_WRITE, BESIDE_READ, NARAYANA, MESSAGE, POSTGRESQL, MARIADB, JOB, CALL, WRAPPED,
-          OUTSIDE]
+          OUTSIDE, CHECKOUTS, LISTENER]
 
 A, Y, AB, MN = ("bank_a",), ("bank_y",), ("bank_a", "bank_b"), ("bank_m", "bank_n")
 BOTH, ONLY_DISTANCE, ONLY_SATURATED = (DISTANCE, SATURATED), (DISTANCE,), (SATURATED,)
@@ -132,6 +135,17 @@ def by_hand(language: str, driver: str, label: str, resources: tuple[str, ...], 
 def wrapped(language: str, driver: str, label: str) -> list[Path]:
     return [Path(language, driver, "transfer", AB, WRAPPED, {"wrapped": label}, ("assent",), (), "wrapped"),
             Path(language, driver, "outside", A, OUTSIDE, {"wrapped": label}, ("plain",), ())]
+
+
+def checkouts(language: str, driver: str, kind: str, resources: tuple[str, ...] = A) -> list[Path]:
+    return [Path(language, driver, f"{kind}_{count}", resources, CHECKOUTS, {"wrapped": driver}, ("plain",), (),
+                 weight=count // 2) for count in (2, 200)]
+
+
+def listener(workload: str, suffix: str, weight: int) -> Path:
+    rows = {"assent": "Java, Artemis"} | {variant: "*Narayana*" for variant in NARAYANAS}
+    return Path("java", "postgresql", workload, (*A, "broker"), LISTENER, rows, ("plain",), (), suffix,
+                weight=weight)
 
 
 # txbench starts its own servers.
@@ -192,6 +206,16 @@ PATHS = sorted([
     Path("go", "mysql", "call", MN, CALL, {"assent": "Go, MariaDB"}, ("plain",), ()),
     *wrapped("node", "pg", "Node, `attach()`"),
     *wrapped("go", "pgx", "Go, `assent.Open`"),
+    *checkouts("node", "pg", "checkouts"),
+    *checkouts("node", "pg_hook", "checkouts"),
+    *checkouts("node", "pg", "locals"),
+    *checkouts("node", "mysql2", "checkouts", MN[:1]),
+    *checkouts("node", "mysql2_hook", "checkouts", MN[:1]),
+    *checkouts("go", "pgxpool", "checkouts"),
+    *checkouts("go", "pgxpool_hook", "checkouts"),
+    *checkouts("go", "pgx", "locals"),
+    listener("message", "listener", 2),
+    listener("large_message", "large_listener", 100),
 ], key=lambda path: GROUPS.index(path.group))
 
 PATHS_BY_NAME = {path.name: path for path in PATHS}

@@ -50,7 +50,7 @@ class Bench:
             figures["compiling"] = answer["compiling"] / elapsed
         if self.setting != DISTANCE:
             return figures
-        has_two_phases = path.workload in ("transfer", "message")
+        has_two_phases = path.workload in ("transfer", "message") and variant != "plain"
         if has_two_phases and load == ONE and forced_writes / n < TWO_PHASE_WRITES - 0.5:
             sys.exit(f"{path.name}, {variant}: a transfer has waited for only {forced_writes / n:.1f} forced "
                      "writes. Its log must call fsync() or fdatasync(), or the distance misses it.")
