@@ -253,6 +253,8 @@ func (g *Gate) NoteResult(s *Statement, err error, isIdle bool) error {
 	}
 	if err == nil && s.Owner != nil && !s.Owner.hasBegun {
 		b.noteBegin(s.Owner)
+	} else {
+		b.restored = nil // Any other statement may have changed a setting unseen, as in a function.
 	}
 	return err
 }

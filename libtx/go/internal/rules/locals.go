@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -148,6 +149,7 @@ func (s *Statement) switchesLocals() bool {
 }
 
 // planLocals returns the statement that restores the settings that are due, and the names of those that s will change.
+// It leaves out a name whose value is known because it has just been restored.
 func (h *history) planLocals(b *branch, s *Statement) (restore string, names []string) {
 	if !s.switchesLocals() {
 		return "", nil
@@ -162,7 +164,12 @@ func (h *history) planLocals(b *branch, s *Statement) (restore string, names []s
 	}
 	for i := 0; i < len(s.Texts) && (s.Owner != nil || h.parts > 0); i++ {
 		for _, set := range s.readSettings(i) {
-			if set.isLocal {
+			if !set.isLocal {
+				continue
+			}
+			if known := slices.IndexFunc(b.restored, func(old local) bool { return old.name == set.name }); known >= 0 && restore == "" {
+				h.addLocal(b, s, set.name, b.restored[known].value)
+			} else {
 				names = append(names, set.name)
 			}
 		}
@@ -179,9 +186,12 @@ func (g *Gate) NoteRestore(s *Statement) {
 		return
 	}
 	open := b.locals[:0]
+	b.restored = nil
 	for _, old := range b.locals {
 		if !old.isDue || old.outdatedBy != 0 {
 			open = append(open, old)
+		} else {
+			b.restored = append(b.restored, old)
 		}
 	}
 	b.locals = open
@@ -191,8 +201,12 @@ func (g *Gate) NoteRestore(s *Statement) {
 func (g *Gate) NoteLocal(s *Statement, name string, value sql.NullString) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	b, old := g.of(s.Resource), local{name: name, value: value}
-	if g.parts == 0 {
+	g.addLocal(g.of(s.Resource), s, name, value)
+}
+
+func (h *history) addLocal(b *branch, s *Statement, name string, value sql.NullString) {
+	old := local{name: name, value: value}
+	if h.parts == 0 {
 		old.owner = s.Owner
 	}
 	b.locals = append(b.locals, old)

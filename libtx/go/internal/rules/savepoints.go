@@ -28,6 +28,7 @@ type branch struct {
 	choices       choices
 	undoable      []*choice // those made after a savepoint of PostgreSQL, the oldest first
 	locals        []local   // the oldest first
+	restored      []local   // the latest Restore's, while only the begin of an sql.Tx has followed it
 	sets          int       // numbers the changes of settings that outlast their transaction
 	displaced     string    // the statement that undoes the latest Loan, or ""
 	sharing

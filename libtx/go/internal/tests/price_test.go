@@ -70,6 +70,22 @@ func TestRequestsForOneDatabase(t *testing.T) {
 	})
 }
 
+func TestRequestsForSetLocal(t *testing.T) {
+	withPostgreSQL(t, func(t *testing.T, s scene, proxy *muteProxy, db *sql.DB) {
+		count := func(transactions int) int32 {
+			return s.countRequests(proxy, func(ctx context.Context) error {
+				for i := range transactions {
+					tx := must(db.BeginTx(ctx, nil))
+					must(tx.Exec(fmt.Sprint("SET LOCAL app.tenant = ", i)))
+					is(t, tx.Commit(), nil)
+				}
+				return nil
+			})
+		}
+		equal(t, count(3)-count(2), 4) // the program's three, and one that ends the previous setting
+	})
+}
+
 // An unnoticed write would take the reader's check first.
 func TestPgxShowsItsWrites(t *testing.T) {
 	s := newScene(t, "pgx")

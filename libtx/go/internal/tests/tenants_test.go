@@ -135,6 +135,9 @@ func TestSetLocalEndsWithTheTransactionOfAHandler(t *testing.T) {
 			}
 			commit(begin("SET LOCAL search_path TO red; SET LOCAL ROLE app", "SET LOCAL SCHEMA 'blue'", `SET LOCAL app.tenant = 'it''s \'`))
 			commit(begin("SELECT set_config('app.tenant', lower('RED'), true)"))
+			commit(begin("SELECT set_config(lower('app.tenant'), 'unseen', false)", "SET LOCAL app.tenant = red"))
+			commit(begin())
+			commit(begin("RESET app.tenant"))
 			first, next := begin("SET LOCAL app.tenant = red"), begin("SET LOCAL app.tenant = red")
 			commit(first)
 			commit(next)
