@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { attach } from 'assent';
 import { checkAcquireHook } from './acquire-hooks.mjs';
 import { bankA, bankB, bankM, makeClient } from './banks.mjs';
+import { countRequests, meter } from './meter.mjs';
 
 const client = makeClient(), partner = attach(bankB.resource, bankB.makePool());
 const LOOK = {
@@ -118,6 +119,32 @@ test('mysql2: connections of a pool without a database choose theirs at the same
   assert.deepEqual(await client.transaction(() => play(bankM, pool, steps)), ['information_schema', 'bank', 'bank']);
 });
 
+/** Returns the requests that a transaction needs for one more borrower. */
+async function countForBorrower(pool, borrow) {
+  const count = borrowers => countRequests(() => client.transaction(async () => {
+    for (let i = 0; i < borrowers; i++) await borrow(pool, i);
+  }));
+  return await count(3) - await count(2);
+}
+
+test("pg: a hook's tenant costs a further borrower no request of Assent's own", async () => {
+  let tenant = 0;
+  const pool = attach(bankA.resource, bankA.makePool({}, 1).on('connect', meter));
+  pool.on('acquire', connection => connection.query(`SET app.tenant = '${tenant++}'`));
+  assert.equal(await countForBorrower(pool, () => pool.query('SELECT 1')), 2);
+});
+
+test("pg: SET LOCAL costs a further borrower one request of Assent's own", async () => {
+  const pool = attach(bankA.resource, bankA.makePool({}, 1).on('connect', meter));
+  const borrow = (_, i) => play(bankA, pool, ['a BEGIN', `a SET LOCAL app.tenant = '${i}'`, 'a SELECT 1', 'a COMMIT']);
+  assert.equal(await countForBorrower(pool, borrow), 5);
+});
+
+compare(bankA, "a borrower's COMMIT returns to the value that was set unseen before its SET LOCAL", [
+  'a BEGIN', 'a SET LOCAL search_path = one', 'a COMMIT', 'a BEGIN', "a SELECT set_config(lower('search_path'), 'two', false)",
+  'a SET LOCAL search_path = three', 'a ?', 'a COMMIT', 'a ?', 'a RESET ALL',
+]);
+
 for (const bank of [bankA, bankM]) {
   checkAcquireHook("the pool's listener for acquire", bank, true, () => {
     const pool = attach(bank.resource, bank.makePool());
@@ -152,6 +179,26 @@ for (const bank of [bankA, bankM]) {
       });
     }
   });
+
+  for (const [name, cleanUp, between, expected] of [
+    ['no tenant that is still in use', () => {}, () => {}, 'first'],
+    ['the tenant that another such borrower has seen', () => {}, read, 'a'],
+    ["what a listener's clean-up has left", connection => connection.query(choose('none')), () => {}, 'none'],
+  ]) {
+    test(`${bank.driver}: a borrower whose hook chooses nothing gets ${name}`, async () => {
+      let current;
+      const pool = attach(bank.resource, bank.makePool()), as = (tenant, work) => ((current = tenant), work(pool));
+      pool.on('acquire', connection => current && connection.query(choose(current))).on('release', (...args) => cleanUp(args.at(-1)));
+      await as('first', () => client.transaction(async t => {
+        await t.connect(bank.resource, pool);
+        await as('a', read);
+        await as(undefined, between);
+        const held = await as('b', () => (bank === bankA ? pool.connect() : pool.getConnection()));
+        assert.deepEqual([await read(held), await as(undefined, read), await read(held)], ['b', expected, 'b']);
+        held.release();
+      }));
+    });
+  }
 
   test(`${bank.driver}: a listener's failed statement stops its borrower, and forbids the commit`, async () => {
     const pool = attach(bank.resource, bank.makePool());

@@ -14,6 +14,8 @@ interface Slot {
   isLocal?: boolean;
   /** The value comes from a RESET. A later setting for the whole transaction replaces it. */
   isReset?: boolean;
+  /** Only the pool's hook for a checkout has set it. */
+  isFromCheckout?: boolean;
   /** The borrower's lasting slot, which a local one hides until its transaction ends. */
   readonly hidden?: Slot;
 }
@@ -25,6 +27,10 @@ interface Setting {
   readonly own: Map<Borrower, Slot>;
   /** The slot whose value the connection has, unless that slot has ended. */
   shown?: Slot;
+  /** Only a savepoint has followed since the value of `shown` was set, so that value is up to date. */
+  isSaved?: boolean;
+  /** The previous shared slot, if the present one is from a checkout, and nobody has used it since its release. */
+  spare?: Slot;
 }
 
 const findSlot = ({ own, shared }: Setting, borrower: Borrower) => own.get(borrower) ?? shared;
@@ -60,6 +66,7 @@ export class Tenants {
     if (request?.kind === 'release' || request?.kind === 'undo') return void this.#noteEnd(borrower, request.kind, request.savepoint);
     const { dialect } = this.session, isShared = borrower === this.owner && !isFromHook;
     if (isShared && this.#settings.size === 0) return undefined;
+    const isCheckout = isFromHook && borrower !== this.owner && !borrower.isReleased;
     // Follow only a hook's variables, because saving one would change what ROW_COUNT() tells the program's own SET.
     const found = [...findTenantSettings(sql, dialect, values), ...(isFromHook && dialect === 'mysql' ? findVariables(sql) : [])];
     let changes: TenantSetting[] = [];
@@ -68,7 +75,9 @@ export class Tenants {
       if (isShared || (change.isLocal && !borrower.marks?.has(undefined))) {
         changes = changes.filter(({ name, isReset }) => !isReset || name !== change.name);
         this.#dropResets(change.name);
-        this.#settings.get(change.name)?.own.delete(this.owner);
+        const setting = this.#settings.get(change.name);
+        setting?.own.delete(this.owner);
+        if (setting) findSlot(setting, borrower).isFromCheckout = false;
       } else {
         changes.push(change);
       }
@@ -80,9 +89,26 @@ export class Tenants {
       // Keep the owner's value, because the hook's tenant becomes the shared one at its borrower's release.
       const setting = this.#settings.get(name)!;
       if (isFromHook && borrower !== this.owner && !setting.own.has(this.owner)) setting.own.set(this.owner, setting.shared);
+      if (isCheckout) this.#takeOver(setting, borrower);
     }
+    for (const setting of this.#settings.values()) if (!isCheckout && !setting.own.has(borrower)) setting.spare = undefined;
     const wrong = [...this.#settings.values()].filter(each => each.shown !== findSlot(each, borrower));
-    return changes.length > 0 || wrong.length > 0 ? this.#switch(borrower, what, wrong, changes) : undefined;
+    if (changes.length === 0 && wrong.length === 0) return void this.#noteSending(request);
+    return this.#switch(borrower, what, wrong, changes, isCheckout).then(() => this.#noteSending(request));
+  }
+
+  /** Gives a hook the slot that the previous checkout has left, as a pool would give it that session. Its value then needs no saving. */
+  #takeOver(setting: Setting, borrower: Borrower): void {
+    const { own, shared, spare } = setting;
+    if (!spare || own.has(borrower) || own.get(this.owner) === shared) return;
+    shared.isReset = true; // until the hook's statement says otherwise, as for a new slot
+    own.set(borrower, shared);
+    [setting.shared, setting.spare] = [spare, undefined];
+  }
+
+  /** Any statement but a request for a savepoint may change a setting unseen, as in a function. */
+  #noteSending(request: Request | undefined): void {
+    if (!request) for (const setting of this.#settings.values()) setting.isSaved = false;
   }
 
   /** Expands RESET ALL to search_path and the tracked settings. It omits the role, as PostgreSQL does. */
@@ -96,18 +122,20 @@ export class Tenants {
     for (const [borrower, { isReset }] of setting?.own ?? []) if (isReset) this.#drop(setting!, borrower);
   }
 
-  async #switch(borrower: Borrower, what: string, wrong: Setting[], changes: TenantSetting[]): Promise<void> {
+  async #switch(borrower: Borrower, what: string, wrong: Setting[], changes: TenantSetting[], isCheckout: boolean): Promise<void> {
     const { dialect } = this.session, find = ({ name }: TenantSetting) => this.#settings.get(name)!;
     const claimed = changes.filter(change => !canReuse(find(change).own.get(borrower), change.isLocal)).map(find);
-    await this.#save(what, [...new Set([...wrong, ...claimed])].filter(({ shown }) => shown));
+    await this.#save(what, [...new Set([...wrong, ...claimed])].filter(({ shown, isSaved }) => shown && !isSaved));
     const targets = wrong.map(each => findSlot(each, borrower));
-    for (const write of makeWrites(wrong.filter((each, i) => needsWrite(each, targets[i])), borrower, dialect)) await this.wire.send(what, write);
-    wrong.forEach((each, i) => (each.shown = targets[i]));
+    const written = wrong.filter((each, i) => needsWrite(each, targets[i]));
+    for (const write of makeWrites(written, borrower, dialect)) await this.wire.send(what, write);
+    wrong.forEach((each, i) => ([each.shown, each.isSaved] = [targets[i], written.includes(each)]));
     for (const { name, isLocal, isReset } of changes) {
       const setting = this.#settings.get(name)!, own = setting.own.get(borrower);
-      const slot: Slot = canReuse(own, isLocal) ? own! : { isLocal, isReset, hidden: own };
+      const slot: Slot = canReuse(own, isLocal) ? own! : { isLocal, isReset, isFromCheckout: true, hidden: own };
       slot.isLocal &&= isLocal || isReset;
       slot.isReset &&= isReset;
+      slot.isFromCheckout &&= isCheckout;
       setting.own.set(borrower, (setting.shown = slot));
     }
   }
@@ -130,7 +158,7 @@ export class Tenants {
     if (this.session.dialect === 'mysql' || !borrower.marks?.has(savepoint)) return;
     for (const setting of this.#settings.values()) {
       if (savepoint === undefined && setting.own.get(borrower)?.isLocal) this.#drop(setting, borrower);
-      if (kind === 'undo') setting.shown = findSlot(setting, borrower);
+      if (kind === 'undo') [setting.shown, setting.isSaved] = [findSlot(setting, borrower), false];
     }
   }
 
@@ -143,7 +171,7 @@ export class Tenants {
       if (!slot || slot.isLocal) continue;
       this.session.isUnfit ||= isClosed;
       if (isClosed) this.#drop(setting, borrower);
-      else setting.shared = slot;
+      else [setting.shared, setting.spare] = [slot, slot.isFromCheckout ? setting.spare ?? setting.shared : undefined];
       setting.own.delete(borrower);
     }
   }
