@@ -42,6 +42,13 @@ bench-distance: ## every language against its baselines, with a slow network and
 	@$(run_paths) --parts=distance $(BENCH_ARGS)
 bench-saturated: ## the same with 32 clients and no delay
 	@$(run_paths) --parts=saturated $(BENCH_ARGS)
+hook_paths := node.{{pg,mysql2}{,_hook}.checkouts,pg.locals}_{2,200} go.{pgxpool{,_hook}.checkouts,pgx.locals}_{2,200}
+bench-hooks: ## a checkout for each statement, with and without a tenant, beside the same code without a transaction
+	@$(run_paths) --parts=saturated --paths=$$(bash -c 'echo $(hook_paths)' | tr ' ' ,) --loads=1,8 --rounds=7 \
+	  --seconds=0.3 --warm-up=0.3 $(BENCH_ARGS)
+bench-listeners: ## Spring's JMS listeners with small and large messages, beside local transactions and Narayana
+	@$(run_paths) --parts=saturated --paths=java.postgresql.listener,java.postgresql.large_listener --loads=1,32 \
+	  --seconds=0.8 $(BENCH_ARGS)
 bench-machines: ## how long a lost machine makes a bystander wait, with and without the manual's recipe
 	@$(run_paths) --parts=machines $(BENCH_ARGS)
 bench-versions: ## every language beside another version of Assent; BENCH_ARGS is that checkout's folder

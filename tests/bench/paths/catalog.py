@@ -46,7 +46,7 @@ class Path:
     suffix: str = ""
     skipped_loads: tuple[Load, ...] = (HOT,)  # They run only on request.
     coordinators: int = 0  # in place of the setting's
-    weight: int = 1  # A transaction counts as this many in the warm-up. The smoke test skips a heavy path.
+    is_large: bool = False  # A few of its transactions are enough to warm up.
 
     @property
     def name(self) -> str:
@@ -58,6 +58,10 @@ class Path:
         if self.workload in ("read", "read_only", "outside"):
             return ()
         return self.resources[:1 if self.workload == "beside_read" or "broker" in self.resources else None]
+
+    @property
+    def is_quick(self) -> bool:
+        return not self.is_large and "broker" not in self.resources
 
     @property
     def has_accounts(self) -> bool:
@@ -84,7 +88,7 @@ class Path:
 
     def count_warm_up(self) -> int:
         """Compilers go by the number of calls, so all variants get the same transactions, not the same time."""
-        return {"java": 4000, "node": 6000}.get(self.language, 0) // self.weight
+        return 0 if self.is_large else {"java": 4000, "node": 6000}.get(self.language, 0)
 
 
 WRITE = "One write : the driver's own transaction"
@@ -139,13 +143,13 @@ def wrapped(language: str, driver: str, label: str) -> list[Path]:
 
 def checkouts(language: str, driver: str, kind: str, resources: tuple[str, ...] = A) -> list[Path]:
     return [Path(language, driver, f"{kind}_{count}", resources, CHECKOUTS, {"wrapped": driver}, ("plain",), (),
-                 weight=count // 2) for count in (2, 200)]
+                 is_large=count > 2) for count in (2, 200)]
 
 
-def listener(workload: str, suffix: str, weight: int) -> Path:
+def listener(workload: str, suffix: str) -> Path:
     rows = {"assent": "Java, Artemis"} | {variant: "*Narayana*" for variant in NARAYANAS}
     return Path("java", "postgresql", workload, (*A, "broker"), LISTENER, rows, ("plain",), (), suffix,
-                weight=weight)
+                is_large=workload == "large_message")
 
 
 # txbench starts its own servers.
@@ -214,8 +218,8 @@ PATHS = sorted([
     *checkouts("go", "pgxpool", "checkouts"),
     *checkouts("go", "pgxpool_hook", "checkouts"),
     *checkouts("go", "pgx", "locals"),
-    listener("message", "listener", 2),
-    listener("large_message", "large_listener", 100),
+    listener("message", "listener"),
+    listener("large_message", "large_listener"),
 ], key=lambda path: GROUPS.index(path.group))
 
 PATHS_BY_NAME = {path.name: path for path in PATHS}

@@ -71,9 +71,9 @@ def parse_options() -> argparse.Namespace:
 
 
 def select_paths(setting: Setting, words: list[str] | None, is_smoke: bool) -> list[Path]:
-    """A smoke test also runs the light paths that the page leaves out, on saturated cores."""
+    """A smoke test also runs the quick paths that the page leaves out, on saturated cores."""
     listed = [path for path in PATHS
-              if setting in (path.settings or ((SATURATED,) if is_smoke and path.weight == 1 else ()))]
+              if setting in (path.settings or ((SATURATED,) if is_smoke and path.is_quick else ()))]
     if words is None:
         return listed
     return [path for path in PATHS
