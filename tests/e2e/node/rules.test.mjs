@@ -94,3 +94,16 @@ test('twice as many savepoints take twice as many steps', async () => {
     }
   }
 });
+
+test("a bulk statement's values take no steps, whatever words they have", () => {
+  const [few, many] = [10, 10_000].map(count => {
+    const sql = `INSERT INTO t VALUES ${"(1, 'a lock; for the end'), ".repeat(count)}(2, '')`;
+    const gate = new Gate(), session = { dialect: 'postgresql' };
+    takeSteps();
+    gate.noteSubmitted('near', session, sql);
+    gate.checkStatement('query', session, sql);
+    gate.noteRemote('far', sql)('something');
+    return takeSteps();
+  });
+  assert.ok(few > 0 && many < 2 * few, `${few} and ${many} steps`);
+});

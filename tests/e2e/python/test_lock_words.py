@@ -11,7 +11,7 @@ import psycopg2.sql
 import pytest
 from assent._drivers.sentry import read_sql
 from assent._rules.sharing import Sharing
-from assent._rules.sql import takes_lock
+from assent._rules.sql import ends_transaction, find_savepoint_commands, takes_lock
 from banks import BANK_A, BANK_M, admin, sql
 
 PIECES = ["waiting for updates", " for update ", "FOR SHARE", "Lock table 4", "\nLock it", "; lock all", "ß",
@@ -95,6 +95,15 @@ def test_a_bulk_statement_costs_less_than_a_call_for_each_row(syntax, template, 
     with cProfile.Profile() as profile:
         assert not takes_lock(template.format(rows + row.format("for update") + rows), *syntax)
     assert pstats.Stats(profile).total_calls < 50_000
+
+
+@each_syntax
+def test_semicolons_in_values_cost_no_calls(syntax):
+    text = "INSERT INTO t VALUES " + "(1, 'a lock; release the end\\n'), " * 25_000 + "(2, '')"
+    with cProfile.Profile() as profile:
+        assert not (takes_lock(text, *syntax) or ends_transaction(text, *syntax))
+        assert not any(find_savepoint_commands(text, *syntax))
+    assert pstats.Stats(profile).total_calls < 100
 
 
 @each_syntax

@@ -27,6 +27,20 @@ func (l *lexer) next() string {
 	return ""
 }
 
+// nextMarked is next, but may first skip tokens that have no semicolon and no underscore. That is far quicker in a bulk
+// statement. It stops at whatever may begin a quotation or a comment, or end a comment.
+func (l *lexer) nextMarked() string {
+	n := strings.IndexAny(l.rest, ";_'\"`$#-/*")
+	if n < 0 {
+		n = len(l.rest)
+	}
+	for n > 0 && (isLetter(l.rest[n-1]) || isDigit(l.rest[n-1])) {
+		n--
+	}
+	l.rest = l.rest[n:]
+	return l.next()
+}
+
 // accept consumes the next token if it is one of the words.
 func (l *lexer) accept(words ...string) bool {
 	ahead := *l
@@ -139,13 +153,19 @@ func measureWord(s string, allowsDollar bool) int {
 	return n
 }
 
+// measureQuoted jumps from quote to quote, because the values of a bulk statement can have megabytes.
 func measureQuoted(s string, hasEscapes bool) int {
-	for i := 1; i < len(s); i++ {
-		if s[i] == '\\' && hasEscapes || s[i] == s[0] && strings.HasPrefix(s[i+1:], s[:1]) {
-			i++
-		} else if s[i] == s[0] {
-			return i + 1
+	for n := 1; ; n++ {
+		length := strings.IndexByte(s[n:], s[0])
+		if length < 0 {
+			return len(s)
+		}
+		n += length
+		if hasEscapes && (n-len(strings.TrimRight(s[:n], `\`)))%2 == 1 {
+			continue
+		}
+		if n++; n == len(s) || s[n] != s[0] {
+			return n
 		}
 	}
-	return len(s)
 }

@@ -147,9 +147,14 @@ func (l *lexer) skipStatement(first string) {
 	if !strings.Contains(l.rest, ";") {
 		l.rest = ""
 	}
-	mayHaveBody, isInBody := !l.isMySQL && isOneOf(first, "CREATE"), false
-	for token := l.next(); token != "" && (token != ";" || isInBody); token = l.next() {
-		if token == ";" || mayHaveBody && isOneOf(token, "BEGIN") && l.accept("ATOMIC") {
+	if l.isMySQL || !isOneOf(first, "CREATE") {
+		for token := l.nextMarked(); token != "" && token != ";"; {
+			token = l.nextMarked()
+		}
+		return
+	}
+	for token, isInBody := l.next(), false; token != "" && (token != ";" || isInBody); token = l.next() {
+		if token == ";" || isOneOf(token, "BEGIN") && l.accept("ATOMIC") {
 			isInBody = !l.accept("END")
 		}
 	}
@@ -246,6 +251,16 @@ func isOnly(text string, isMySQL bool, verbs ...string) bool {
 func (l lexer) mentions(words ...string) bool {
 	for l.rest != "" {
 		if isOneOf(l.next(), words...) {
+			return true
+		}
+	}
+	return false
+}
+
+// mentionsFunction is a quicker mentions, for names that have an underscore.
+func (l lexer) mentionsFunction(names ...string) bool {
+	for l.rest != "" {
+		if isOneOf(l.nextMarked(), names...) {
 			return true
 		}
 	}
@@ -369,7 +384,7 @@ func touchesSession(text string, isMySQL bool) bool {
 		}
 		l.skipStatement("")
 	}
-	return (lexer{rest: text, isMySQL: isMySQL}).mentions("GET_LOCK", "pg_advisory_lock", "pg_try_advisory_lock")
+	return (lexer{rest: text, isMySQL: isMySQL}).mentionsFunction("GET_LOCK", "pg_advisory_lock", "pg_try_advisory_lock")
 }
 
 // notifies reports whether the text has PostgreSQL send or await a notification.
@@ -379,5 +394,5 @@ func notifies(text string) bool {
 			return true
 		}
 	}
-	return lexer{rest: text}.mentions("pg_notify")
+	return lexer{rest: text}.mentionsFunction("pg_notify")
 }

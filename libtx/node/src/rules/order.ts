@@ -1,9 +1,6 @@
 /** Chooses the branches that commit last, so that their locks protect the data in the other databases. */
 import { type Dialect, locksRows, mayWrite, readsRows, writesRows } from './sql';
 
-/** Every text for which `locksRows()` holds has one of these words. */
-const MAY_LOCK = /\bfor\b|lock/i;
-
 export class CommitOrder {
   /** The program has marked a branch itself. */
   isChosen = false;
@@ -19,7 +16,7 @@ export class CommitOrder {
   noteStatement(resource: string, sql: string, dialect: Dialect): void {
     if (!this.#writers.has(resource) && mayWrite(sql, dialect)) this.#writers.add(resource);
     if (!this.#guards.has(resource)) {
-      if (MAY_LOCK.test(sql) && locksRows(sql, dialect)) this.#addGuard(resource);
+      if (locksRows(sql, dialect)) this.#addGuard(resource);
       else if (this.#writers.has(resource) && !this.#holders.has(resource) && writesRows(sql, dialect)) this.#holders.add(resource);
     }
     const hasOthers = this.#holders.size > Number(this.#holders.has(resource));

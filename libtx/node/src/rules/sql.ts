@@ -33,6 +33,14 @@ const TOKEN = {
   mysql: /((?:#|--(?![!-\uffff]))[^\n]*|\/\*M?!\d*|\*\/(?!\*))|(\/\*)|(['"`])|[\w$\x80-\uffff]+|\S/g,
 };
 
+/** A quotation that every dialect reads alike. The group has the rest of the text, from the first mark on which they may differ. */
+const PLAIN_QUOTATION = /'[^']*(?<!\\)'|"[^"]*(?<!\\)"|`\w*`|((?:['"`#]|--|\/\*|\$(?!\d))[^]*)/g;
+
+/** False if the pattern matches only inside of quotations. That is far quicker than reading the tokens of a bulk statement. */
+function mayHave(pattern: RegExp, text: string): boolean {
+  return pattern.test(text) && pattern.test(text.replace(PLAIN_QUOTATION, ' $1'));
+}
+
 function findCommentEnd(text: string, start: number, dialect: Dialect): number {
   const marks = dialect === 'postgresql' ? /\/\*|\*\//g : /\*\//g;
   marks.lastIndex = start;
@@ -82,7 +90,7 @@ function isCompound([verb, second]: string[]): boolean {
  * Only a parser finds the end of a compound statement, so its head has all the rest of the text.
  */
 function readHeads(text: string, dialect: Dialect): string[][] {
-  const heads: string[][] = [[]], isSingle = !text.includes(';'), isMysql = dialect === 'mysql';
+  const heads: string[][] = [[]], isSingle = !mayHave(/;/, text), isMysql = dialect === 'mysql';
   let previous = '', isInBody = false;
   for (const token of readTokens(text, dialect)) {
     const head = heads.at(-1)!, isPrefix = isMysql && head[0] === 'set' && head[1] === 'statement';
@@ -144,6 +152,7 @@ function readWords(text: string, dialect: Dialect): string {
 
 /** Whether the text takes locks that are meant to keep other transactions out. */
 export function locksRows(text: string, dialect: Dialect): boolean {
+  if (!mayHave(/\bfor\b|lock/i, text)) return false;
   return /\bfor (no key |key )?(update|share)\b|\block in share mode\b|advisory_xact_lock/.test(readWords(text, dialect)) ||
     (/lock/i.test(text) && readHeads(text, dialect).some(([verb]) => verb === 'lock'));
 }

@@ -22,9 +22,9 @@ _LOCKING = re.compile(rf"FOR{_GAP}(?:NO{_GAP})?(?:KEY{_GAP})?(?:UPDATE|SHARE)\b|
                       rf"|LOCK{_GAP}(?:TABLE{_GAP}|IN(?:{_GAP}|(?:\s|\\[NRT])++)SHARE)")
 _LOCK_VERB = re.compile(r'(?:^|[;\n\r]|\*/|\\N|\b(?:BEGIN|THEN|ELSE|LOOP))(?:[ \t]|\\T)*+LOCK[\s"/\\-]')
 _LOCK_WORD = re.compile(r'LOCK(?<![BC_]LOCK)[\s"/\\-]')  # far quicker to search for
-# A text that leaves no quotation or comment open, in any dialect and backslash mode.
+# One statement that leaves no quotation or comment open, in any dialect and backslash mode.
 _CLOSED = re.compile(
-    r"""(?:[^'"`$#/-]*+(?:"[^"\\]*+"|'[^'\\]*+'|`\w*+`|\$[0-9]|-(?!-)|/(?!\*)))*[^'"`$#/-]*+""")
+    r"""(?:[^'"`$#/;-]*+(?:"[^"]*+(?<!\\)"|'[^']*+(?<!\\)'|`\w*+`|\$[0-9]|-(?!-)|/(?!\*)))*[^'"`$#/;-]*+;?""")
 _QUOTATION = re.compile(r"""[eE]?'|["`]|\$.""")
 _FIRST_WORD = re.compile(r"(?:[\s(]|/\*.*?\*/|(?:--|#)[^\n]*+)*+(\w*)", re.S)
 _LATER_CHANGE = re.compile(r"(?:[();\n]|\*/)[ \t]*+(?:insert|update|delete|merge|replace)\s", re.I)
@@ -183,7 +183,7 @@ def _ends_on_mariadb(statements: Iterator[list[str]]) -> bool:
 
 def is_ordinary(text: str) -> bool:
     """True for most statements, which certainly neither end the transaction nor use a savepoint."""
-    return text.find(";", 0, -1) < 0 and bool(_ORDINARY.match(text))
+    return bool(_ORDINARY.match(text) and (text.find(";", 0, -1) < 0 or _CLOSED.fullmatch(text)))
 
 
 def _may_have(keyword: re.Pattern[str], text: str) -> bool:
@@ -360,7 +360,7 @@ def takes_lock(text: str, is_postgresql: bool, has_escapes: bool | None = None) 
         ends_text = clause.end() == len(upper) and "--" not in upper and "#" not in upper
         if ends_text or _CLOSED.fullmatch(upper, 0, clause.start()):
             return True  # Skip the tokenizer, because nothing can enclose the clause.
-    elif not (_LOCK_WORD.search(upper) and _LOCK_VERB.search(upper)) or is_ordinary(text):
+    elif not _LOCK_WORD.search(upper) or is_ordinary(text) or not _LOCK_VERB.search(upper):
         return False
     # Trust the search if a quotation swallows the added mark. The server then reads the text differently, for
     # example in an encoding that has a backslash's byte inside of characters.

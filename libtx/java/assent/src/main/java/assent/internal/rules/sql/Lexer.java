@@ -134,13 +134,16 @@ final class Lexer {
         return end;
     }
 
+    /** Jumps from quote to quote, because the values of a bulk statement can have megabytes. */
     private int skipQuoted(int start, boolean hasEscapes) {
         char quote = peek(start);
-        for (int at = start + 1; at < text.length(); at++) {
-            if (peek(at) == '\\' && hasEscapes || peek(at) == quote && peek(at + 1) == quote) {
-                at++;
-            } else if (peek(at) == quote) {
-                return at + 1;
+        for (int at = text.indexOf(quote, start + 1); at >= 0; at = text.indexOf(quote, at + 1)) {
+            boolean isEscaped = false;
+            for (int before = at - 1; hasEscapes && peek(before) == '\\'; before--) {
+                isEscaped = !isEscaped;
+            }
+            if (!isEscaped && peek(++at) != quote) {
+                return at;
             }
         }
         return text.length();

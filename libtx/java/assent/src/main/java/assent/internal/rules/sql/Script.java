@@ -6,7 +6,6 @@ import assent.internal.rules.sql.Effect.Verb;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
-import java.util.regex.Pattern;
 
 /**
  * A string of the program's statements, and what it does to the transaction.
@@ -21,7 +20,7 @@ public record Script(String text, Syntax syntax, List<Effect> effects, String on
         boolean isRead, boolean mayLockSession, RowUse rowUse) {
     private static final Effect END = new Effect(Verb.END, "");
     private static final Effect HIDDEN = new Effect(Verb.MAY_RETURN, "");
-    private static final Pattern SESSION_LOCK = Pattern.compile("get_lock|advisory_lock", Pattern.CASE_INSENSITIVE);
+    private static final String[] SESSION_LOCKS = {"get_lock", "advisory_lock"};
 
     // Programs repeat their texts. Threads share this without a lock, because a script never changes.
     private static final Script[] RECENT = new Script[256];
@@ -66,7 +65,19 @@ public record Script(String text, Syntax syntax, List<Effect> effects, String on
         }
         String verb = onlyVerb == null ? "" : onlyVerb;
         return new Script(text, syntax, List.copyOf(effects), verb, notifies, Reads.isRead(text),
-                isWrite(verb) && SESSION_LOCK.matcher(text).find(), RowUse.scan(new Lexer(text, syntax)));
+                isWrite(verb) && mentionsSessionLock(text), RowUse.scan(new Lexer(text, syntax)));
+    }
+
+    /** Looks only around underscores, because a pattern would try each position of a bulk statement. */
+    private static boolean mentionsSessionLock(String text) {
+        for (int at = text.indexOf('_'); at >= 0; at = text.indexOf('_', at + 1)) {
+            for (String name : SESSION_LOCKS) {
+                if (text.regionMatches(true, at - name.indexOf('_'), name, 0, name.length())) {
+                    return true;
+                }
+            }
+        }
+        return false;
     }
 
     /** Returns whether this is exactly one SAVEPOINT, RELEASE or ROLLBACK TO. */
