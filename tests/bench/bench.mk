@@ -19,7 +19,7 @@ endif
 # The programs
 
 BENCH_PROGRAMS := $(addprefix $(B)/tests/bench/,run_txbench decision_rate footprint failover lost_machine recovery outage pause \
-                    bench_embed round_trips kept_outcomes history_cost fleet_cost fleet_agents bench_redis servers distance/delay)
+                    bench_embed round_trips kept_outcomes history_cost fleet_cost fleet_agents bench_redis replay servers distance/delay)
 $(BENCH_PROGRAMS): %: %.o $(B)/libtx/txbench/bench_stats.o $(B)/tests/all.a ; $(link_harness)
 $(B)/tests/bench/failover: $(call obj,$(wildcard tests/bench/failover_*.c))
 $(B)/tests/bench/outage: $(call obj,tests/bench/floor.c libtx/txbench/bench_cpu.c)
@@ -53,10 +53,12 @@ bench-machines: ## how long a lost machine makes a bystander wait, with and with
 	@$(run_paths) --parts=machines $(BENCH_ARGS)
 bench-versions: ## every language beside another version of Assent; BENCH_ARGS is that checkout's folder
 	@$(paths_env) tests/tools/in-temporary $(PYTHON) -B tests/bench/paths/versions.py $(BENCH_ARGS)
+bench-features: python-tools ## TLS, the history, a standby, ordered commits and grants, each on and off in every language
+	@$(paths_env) tests/tools/in-temporary $(TEST_PYTHON) -B tests/bench/paths/features.py $(BENCH_ARGS)
 
 bench-for-all: python-tools
 	@tests/tools/install-deps plot
-	@$(MAKE) -j$(JOBS) V=release all $(addprefix build/release/tests/bench/,servers distance/delay run_txbench bench_redis failover lost_machine recovery)
+	@$(MAKE) -j$(JOBS) V=release all $(addprefix build/release/tests/bench/,servers distance/delay run_txbench bench_redis replay failover lost_machine recovery)
 bench-for-mysql: ; @tests/tools/install-deps mysql $(MYSQL) $(abspath $(MYSQL_PREFIX))
 bench-for-java: ; @tests/tools/install-deps java && tests/bench/java/build build/bench/java
 bench-for-node: node-tools ; @$(MAKE) -j$(JOBS) V=release node-files
@@ -96,17 +98,6 @@ bench-tls: deps ## a transfer in C and a client's opening beside another version
 bench-sites: deps ## a transfer and a failover with round trips of 2, 20 and 100 ms
 	@$(call build,release,bench/servers build/release/tests/bench/distance/delay) && \
 	  tests/tools/in-temporary tests/bench/sites build/release
-order_bench = 3 bank_a,bank_b sh -c '$(TEST_PYTHON) -B tests/bench/python/order.py | tests/bench/ratios ordered parallel'
-bench-order: export LD_LIBRARY_PATH = $(abspath build/release)
-bench-order: export PYTHONPATH = libtx/python
-bench-order: deps python-tools ## a transfer in Python that commits in order beside one that commits in parallel; ROUNDS=5
-	@echo 'no delay' && export ROUNDS=$(ROUNDS) && $(call released,bench/servers) $(order_bench)
-	@echo 'at a distance' && $(call build,release,bench/distance/delay) && ROUNDS=$(ROUNDS) tests/tools/in-temporary \
-	  tests/bench/distance/run $(addprefix build/release/tests/bench/,distance/delay servers) $(order_bench)
-bench-standby: deps ## a transfer with an asynchronous standby beside one with a synchronous standby; ROUNDS=5
-	@export ROUNDS=$(ROUNDS) && $(call released,bench/servers) 3 bank_a,bank_s tests/bench/standby 'no delay'
-	@$(call build,release,bench/distance/delay) && ROUNDS=$(ROUNDS) tests/tools/in-temporary tests/bench/distance/run \
-	  $(addprefix build/release/tests/bench/,distance/delay servers) 3 bank_a,bank_s tests/bench/standby 'at a distance'
 bench-recovery: deps ## how fast an agent resolves branches in doubt
 	@$(call released,bench/recovery) $(BENCH_ARGS)
 bench-outage: deps ## how an agent catches up after a long outage

@@ -2,7 +2,10 @@
  * an agent each. All force their writes. BENCH_PORT_<resource> is a server's port on 127.0.0.1.
  *
  * bank_a and bank_b are PostgreSQL, bank_m and bank_n MariaDB, bank_y is MySQL, and jobs is Redis. broker is
- * Artemis, which the command itself recovers. bank_s is PostgreSQL with an asynchronous standby. */
+ * Artemis, which the command itself recovers. bank_s is PostgreSQL with an asynchronous standby.
+ *
+ * One option may come first: --insecure for all programs, or a setting of the coordinators such as
+ * --history=0s. */
 #include <limits.h>
 #include <spawn.h>
 #include <stdio.h>
@@ -74,18 +77,28 @@ static bool resources_are_up(void *arg)
 
 int main(int argc, char **argv)
 {
+    struct deployment_options options = {.name = "bench"};
+    const char *flags[2] = {NULL};
     struct deployment d;
     unsigned nodes;
     int status;
     pid_t pid;
     bool ok;
 
+    if (argc > 1 && *argv[1] == '-') {
+        options.insecure = strcmp(argv[1], "--insecure") == 0;
+        flags[0] = options.insecure ? NULL : argv[1];
+        argc--;
+        argv++;
+    }
     if (argc < 4) {
-        fprintf(stderr, "usage: servers COORDINATORS RESOURCE,... COMMAND...\n");
+        fprintf(stderr, "usage: servers [OPTION] COORDINATORS RESOURCE,... COMMAND...\n");
         return 2;
     }
     nodes = (unsigned)strtoul(argv[1], NULL, 10);
-    deployment_open(&d, &(struct deployment_options){.name = "bench", .nodes = nodes > 1 ? nodes : 0});
+    options.nodes = nodes > 1 ? nodes : 0;
+    options.coordinator_flags = flags;
+    deployment_open(&d, &options);
     for (char *rest = argv[2]; rest != NULL;) {
         const char *resource = strsep(&rest, ",");
 

@@ -24,6 +24,7 @@ var ctx = context.Background()
 type conn interface {
 	exec(text string, args ...any)
 	readNumber(text string, args ...any) int
+	readRows(text string)
 }
 
 type pool interface {
@@ -37,6 +38,7 @@ type sqlConn struct {
 	ctx context.Context
 	on  interface {
 		ExecContext(context.Context, string, ...any) (sql.Result, error)
+		QueryContext(context.Context, string, ...any) (*sql.Rows, error)
 		QueryRowContext(context.Context, string, ...any) *sql.Row
 	}
 }
@@ -46,6 +48,18 @@ func (c sqlConn) exec(text string, args ...any) { must(c.on.ExecContext(c.ctx, t
 func (c sqlConn) readNumber(text string, args ...any) (n int) {
 	check(c.on.QueryRowContext(c.ctx, text, args...).Scan(&n))
 	return n
+}
+
+func (c sqlConn) readRows(text string) { drain(must(c.on.QueryContext(c.ctx, text))) }
+
+// drain reads all rows, which also closes them.
+func drain(rows interface {
+	Next() bool
+	Err() error
+}) {
+	for rows.Next() {
+	}
+	check(rows.Err())
 }
 
 type sqlPool struct{ *sql.DB }
@@ -68,6 +82,7 @@ func (p sqlPool) transact(isReadOnly bool, work func(conn, int), account int) {
 type pgxConn struct {
 	on interface {
 		Exec(context.Context, string, ...any) (pgconn.CommandTag, error)
+		Query(context.Context, string, ...any) (pgx.Rows, error)
 		QueryRow(context.Context, string, ...any) pgx.Row
 	}
 }
@@ -78,6 +93,9 @@ func (c pgxConn) readNumber(text string, args ...any) (n int) {
 	check(c.on.QueryRow(ctx, text, args...).Scan(&n))
 	return n
 }
+
+// readRows prepares no statement, because a script's values are in its texts.
+func (c pgxConn) readRows(text string) { drain(must(c.on.Query(ctx, text, pgx.QueryExecModeExec))) }
 
 type pgxPool struct{ *pgxpool.Pool }
 

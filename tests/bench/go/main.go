@@ -53,6 +53,9 @@ func run(transaction func(account int), clients, accounts, count int, seconds fl
 
 // choose returns the function that makes one transaction.
 func choose(client *assent.Client, j *journal, b banks, workload, variant string) func(account int) {
+	if strings.HasSuffix(workload, ".script") {
+		return b.replay(client, workload, variant)
+	}
 	switch workload + " " + variant {
 	case "write assent", "write selects":
 		return func(account int) { b[0].throughAssent(client, b[0].debit, account) }

@@ -97,7 +97,11 @@ final class Application {
         });
     }
 
-    private IntConsumer choose(String workload, Bank first, Bank last) {
+    private IntConsumer choose(String workload, String variant, Bank first, Bank last) {
+        if (workload.endsWith(".script")) {
+            List<DataSource> pools = List.of(templates.get(first).getDataSource(), templates.get(last).getDataSource());
+            return new Replay(setup, List.of(first, last), pools, workload, variant);
+        }
         Teller teller = tellers.get(first);
         JdbcTemplate source = templates.get(first);
         JdbcTemplate target = templates.get(last);
@@ -112,7 +116,8 @@ final class Application {
 
     private Client openClient(String[] words, int firstAccount) {
         if (!words[1].endsWith("message")) {
-            return new Client(threads, choose(words[1], Bank.of(words[7]), Bank.of(words[words.length - 1])));
+            Bank last = Bank.of(words[words.length - 1]);
+            return new Client(threads, choose(words[1], words[2], Bank.of(words[7]), last));
         }
         Listener listener = findListener(words[1], Bank.of(words[7]), firstAccount);
         return new Client(listener, _ -> listener.handleNext());

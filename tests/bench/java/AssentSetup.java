@@ -10,7 +10,7 @@ import org.springframework.transaction.PlatformTransactionManager;
 
 /** Assent over HikariCP. Both have their default settings, except for the variants that return early. */
 final class AssentSetup implements Setup {
-    private final Assent assent;
+    final Assent assent;
     private final boolean returnsEarly;
 
     AssentSetup(Kind kind) {

@@ -5,6 +5,9 @@ import java.util.List;
 enum Bank {
     SOURCE("bank_a"),
     POSTGRESQL("bank_b"),
+    WITH_STANDBY("bank_s"),
+    MARIADB("bank_m"),
+    SECOND_MARIADB("bank_n"),
     MYSQL("bank_y");
 
     final String resource;
@@ -27,7 +30,7 @@ enum Bank {
 
     String url() {
         String address = "://127.0.0.1:" + port() + "/bank?user=app";
-        return this == MYSQL
+        return this == MYSQL || this == MARIADB || this == SECOND_MARIADB
                 ? "jdbc:mysql" + address + "&sslMode=DISABLED&cachePrepStmts=true&useLocalSessionState=true"
                 : "jdbc:postgresql" + address + "&sslmode=disable";
     }

@@ -4,6 +4,7 @@ import { createInterface } from 'node:readline';
 import { Client } from 'assent';
 import { listCheckouts } from './checkouts.mjs';
 import { Journal } from './journal.mjs';
+import { replay } from './replay.mjs';
 import { closePools, listTransactions, openBanks } from './transfers.mjs';
 
 const now = () => performance.now() / 1000;
@@ -21,7 +22,8 @@ const client = new Client(), transactions = listTransactions(client, new Journal
 
 async function run(driver, workload, variant, clients, accounts, count, seconds, ...resources) {
   const banks = openBanks(driver, resources), start = now();
-  const transaction = (transactions[workload] ?? listCheckouts(client, workload))[variant];
+  const transaction = workload.endsWith('.script') ? replay(client, workload, variant)
+    : (transactions[workload] ?? listCheckouts(client, workload))[variant];
   const latencies = await Promise.all(Array.from({ length: Number(clients) }, (_, i) =>
     repeat(() => transaction(banks, i % Number(accounts) + 1), Number(count), start + Number(seconds))));
   return { seconds: now() - start, latencies };

@@ -4,6 +4,7 @@ import collections
 import os
 import sys
 import time
+from collections.abc import Mapping
 from typing import Any
 
 import psycopg
@@ -16,13 +17,13 @@ FINISH_SECONDS = 10  # how long agents may take for the last branches of a run
 State = dict[tuple[str, int], int]  # by resource and account. Redis has only its queue, as account 0.
 
 
-def connect(resource: str) -> Any:
-    host, port = "127.0.0.1", int(os.environ[f"BENCH_PORT_{resource}"])
+def connect(resource: str, environment: Mapping[str, str] = os.environ, user: str = "app") -> Any:
+    host, port = "127.0.0.1", int(environment[f"BENCH_PORT_{resource}"])
     if resource == "jobs":
         return redis.Redis(host, port)
-    if resource in ("bank_a", "bank_b"):
-        return psycopg.connect(host=host, port=port, user="app", dbname="bank", autocommit=True).cursor()
-    return pymysql.connect(host=host, port=port, user="app", database="bank", autocommit=True).cursor()
+    if resource in ("bank_a", "bank_b", "bank_s"):
+        return psycopg.connect(host=host, port=port, user=user, dbname="bank", autocommit=True).cursor()
+    return pymysql.connect(host=host, port=port, user=user, database="bank", autocommit=True).cursor()
 
 
 class Books:

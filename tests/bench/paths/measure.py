@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import os
 import random
 import signal
 import sys
@@ -35,7 +36,7 @@ class Bench:
 
     def run(self, path: Path, variant: str, load: Load, count: int, seconds: float) -> dict[str, Any]:
         worker, before = self.workers[find_command(path, variant)], self.books.read(path)
-        meter = meters.Meter(worker.process.pid)
+        meter = meters.Meter(worker.process.pid, os.getppid())
         answer = worker.run(path, variant, load, count, seconds)
         by_client = answer["latencies"]
         cpu_ms, forced_writes = meter.read_cpu_ms(), meter.read_forced_writes()
@@ -100,7 +101,7 @@ def main() -> None:
     for language in dict.fromkeys(path.language for path in paths):
         print(f"{plan['setting']}, {language}: warming up", end="", file=sys.stderr, flush=True)
         bench = Bench(plan, books, [path for path in paths if path.language == language])
-        if versions := next(iter(bench.workers.values())).versions:
+        if versions := next(iter(bench.workers.values())).greeting:
             emit(path=language, versions=versions)
         bench.warm_up()
         for number in range(plan["rounds"]):

@@ -16,8 +16,8 @@ KINDS = {"postgres": "databases", "mysqld": "databases", "mariadbd": "databases"
          "txcoordd": "coordinators", "txagentd": "agents"}
 
 
-def classify_processes(worker: int) -> dict[int, str]:
-    """Return the kind of each process below the worker, or below our parent, which has started the servers."""
+def classify_processes(worker: int, starter: int) -> dict[int, str]:
+    """Return the kind of each process below the worker, or below the process that has started the servers."""
     names, children = {}, collections.defaultdict(list)
     for pid in filter(str.isdigit, os.listdir("/proc")):
         with contextlib.suppress(OSError), open(f"/proc/{pid}/stat", errors="replace") as file:
@@ -28,7 +28,7 @@ def classify_processes(worker: int) -> dict[int, str]:
     def descend(pid: int) -> list[int]:
         return [pid, *(below for child in children[pid] for below in descend(child))]
 
-    servers = {pid: KINDS[names[pid]] for pid in descend(os.getppid()) if names[pid] in KINDS}
+    servers = {pid: KINDS[names[pid]] for pid in descend(starter) if names[pid] in KINDS}
     return servers | dict.fromkeys(descend(worker), "application")
 
 
@@ -49,8 +49,8 @@ def count_forced_writes() -> int:
 class Meter:
     """Counts from its creation on. A process that starts or ends meanwhile is left out."""
 
-    def __init__(self, worker: int) -> None:
-        self.kinds = classify_processes(worker)
+    def __init__(self, worker: int, starter: int) -> None:
+        self.kinds = classify_processes(worker, starter)
         self.cpu_seconds = {pid: read_cpu_seconds(pid) for pid in self.kinds}
         self.forced_writes = count_forced_writes()
 

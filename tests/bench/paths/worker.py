@@ -9,12 +9,18 @@ Client i makes at least COUNT transactions, for at least SECONDS. Its transactio
 The answer is a line of JSON: {"seconds": the run's length, "latencies": a list of seconds for each client}.
 Java adds "compiling", the seconds that its JIT compilers have worked during the run.
 A worker exits after any error, and at the end of its input.
+
+With a WORKLOAD that ends in ".script", client i replays the first COUNT lines of the file
+$BENCH_FOLDER/WORKLOAD.N, where N is i + 1. Each line is a transaction, and tabs separate its statements. A
+statement is the index of a RESOURCE, a space, and SQL. The VARIANT is `assent`, `agents` for remote statements,
+or `plain` for the driver's own transactions, which commit in turn. A worker reads each file only once.
 """
 
 import json
 import os
 import subprocess
 import sys
+from collections.abc import Mapping
 from typing import Any
 
 from catalog import Load, Path
@@ -24,7 +30,7 @@ def find_command(path: Path, variant: str) -> tuple[str, ...]:
     """Each Java variant has its own JVM, so that they share no heap and no compiled code."""
     settings = ("env", "ASSENT_READ_ONLY_SELECTS=on") if variant == "selects" else ()
     return settings + {
-        "c": ("build/release/tests/bench/bench_redis",),
+        "c": (f"build/release/tests/bench/{'bench_redis' if path.workload == 'job' else 'replay'}",),
         "go": ("build/bench/go",),
         "java": ("java", "@build/bench/java/options", "Application", variant),
         "node": ("node", "tests/bench/node/bench.mjs"),
@@ -33,12 +39,12 @@ def find_command(path: Path, variant: str) -> tuple[str, ...]:
 
 
 class Worker:
-    def __init__(self, command: tuple[str, ...]) -> None:
+    def __init__(self, command: tuple[str, ...], environment: Mapping[str, str] = os.environ) -> None:
         self.name = " ".join(command)
         libraries = dict(LD_LIBRARY_PATH=os.path.abspath("build/release"), PYTHONPATH="libtx/python")
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
-                                        env=os.environ | libraries)
-        self.versions: str = self.read_answer()
+                                        env={**environment, **libraries})
+        self.greeting = self.read_answer()
 
     def read_answer(self) -> Any:
         assert self.process.stdout

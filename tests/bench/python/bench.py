@@ -11,6 +11,7 @@ import time
 import assent
 import psycopg
 from journal import TaskJournal, ThreadJournal
+from replay import Replayer
 from transfers import DRIVERS, in_parallel, in_turn
 
 MAX_CLIENTS = 32
@@ -50,6 +51,8 @@ class Worker:
 
     def bind(self, teller, workload, variant):
         """Return the function that makes one transaction."""
+        if isinstance(teller, Replayer):
+            return functools.partial(getattr(teller, variant), self.client)
         if variant == "assent":
             client = self.async_client if teller.is_async else self.client
             return functools.partial(teller.through_assent, client, getattr(teller, workload))
@@ -64,8 +67,9 @@ class Worker:
 
     def run(self, name, workload, variant, clients, accounts, count, seconds, *resources):
         driver = DRIVERS[name]
-        tellers = [driver(number % int(accounts) + 1, workload,
-                          {resource: self.connect(driver, resource, number) for resource in resources})
+        kind = Replayer if workload.endswith(".script") else driver
+        tellers = [kind(number % int(accounts) + 1, workload,
+                        {resource: self.connect(driver, resource, number) for resource in resources})
                    for number in range(int(clients))]
         start = time.perf_counter()
         jobs = [(self.bind(teller, workload, variant), int(count), start + float(seconds))

@@ -90,7 +90,7 @@ void deployment_open(struct deployment *d, const struct deployment_options *opti
     unsigned servers_per_agent = options->one_agent ? options->servers : 1;
 
     *d = (struct deployment){
-        .world = world_new(&(struct world_options){.name = options->name}),
+        .world = world_new(&(struct world_options){.name = options->name, .insecure = options->insecure}),
         .nodes = options->nodes,
         .servers = options->servers,
         .databases = options->databases != 0 ? options->databases : options->servers,

@@ -10,6 +10,7 @@ enum { DEPLOYMENT_NODES = 5, DEPLOYMENT_DATABASES = 16 };
 
 struct deployment_options {
     const char *name;
+    bool insecure;  /* as in world_options */
     unsigned nodes; /* the size of the group; 0 means a standalone coordinator */
     unsigned servers;
     /* The databases of all servers together; 0 means one on each. Database i is on server i % servers. */
