@@ -3,6 +3,7 @@
 #include "libtx/mariadb/reply.h"
 
 #include <stddef.h>
+#include <string.h>
 
 #include "libtx/shared/util/err.h"
 
@@ -18,6 +19,12 @@ enum branch_answer mariadb_judge(enum branch_op op, const struct mariadb_reply *
     if (op == OP_ROLLBACK || op == OP_ROLLBACK_PREPARED)
         return mariadb_is_rolled_back(r->error) ? ANSWER_YES : ANSWER_NO;
     return r->error == 0 ? ANSWER_YES : ANSWER_NO;
+}
+
+void mariadb_translate_ending(struct mariadb_reply *r)
+{
+    if (r->error == MARIADB_NOTA || r->error == MARIADB_RMFAIL || r->error == MARIADB_NULL_KEY)
+        r->error = strstr(r->text, "ROLLBACK ONLY") != NULL ? MARIADB_UNDONE : MARIADB_ENDED;
 }
 
 #define MARIADB_SETUP_REMEDY \

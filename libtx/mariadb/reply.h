@@ -46,6 +46,9 @@ bool mariadb_is_lost(unsigned error);
  * gives it for a finished branch, for one that never existed, and for one that another session holds. */
 enum branch_answer mariadb_judge(enum branch_op op, const struct mariadb_reply *r);
 
+/* Translates the server's XA errors for a statement that only works inside the branch. */
+void mariadb_translate_ending(struct mariadb_reply *r);
+
 /* Writes an error text like "bank_b: prepare: 1142 INSERT command denied …; run sql/setup-mariadb.sql …", with
  * code TX_EROLLBACK. For MARIADB_FAILED and MARIADB_UNDONE, r->text must be the application's error, or "". */
 void mariadb_explain(struct tx_error *e, const char *resource, enum branch_op op,

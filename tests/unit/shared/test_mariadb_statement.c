@@ -76,3 +76,15 @@ TEST(lets_the_rest_pass)
 
     assert_all(sql, sizeof sql / sizeof *sql, false);
 }
+
+TEST(test_only_an_insert_without_a_query_inserts_values)
+{
+    static const char *const with_values[] = {"INSERT INTO t VALUES (1)", "/* a */ replace t SET selected = 1"};
+    static const char *const others[] = {"INSERT INTO t select 1 WHERE FALSE", "INSERT INTO t TABLE u",
+                                         "UPDATE t SET n = 1", "/*!50000 DO */ INSERT(a, 1, 1, b)", ""};
+
+    for (size_t i = 0; i < sizeof with_values / sizeof *with_values; i++)
+        assert_true(mariadb_statement_inserts_values(with_values[i]));
+    for (size_t i = 0; i < sizeof others / sizeof *others; i++)
+        assert_false(mariadb_statement_inserts_values(others[i]));
+}
