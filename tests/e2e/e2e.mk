@@ -34,7 +34,7 @@ test-managed:
 # NAME:PATTERN runs only the matching cases. The server comes from conda-forge, and is installed in MYSQL_PREFIX once.
 MYSQL ?= 8.4
 MYSQL_PREFIX ?= build/mysql-$(MYSQL)
-MYSQL_TESTS := $(call tests_in,mysql) $(call tests_in,mariadb,mariadb_agent_binlog) mariadb_agent_binlog:test_one_phase*
+MYSQL_TESTS := $(call tests_in,mysql) $(call tests_in,mariadb,mariadb_agent_binlog mariadb_proof) mariadb_agent_binlog:test_one_phase*
 MYSQL_TESTS += setup removal:*mysql dev:*each* settings:test_urls* tls:test_m* keepalive_notes agent_idle old_receipts
 MYSQL_TESTS += sick_direct point_in_time tx_snapshot deadlock:test_through_* lock_waits:*_stale_tables* alarms:test_frozen_*
 MYSQL_TESTS += drivers:*_mariadb.* remote_requests watched_writes call_waits run run_reconnect leftovers:*_xa_*

@@ -54,7 +54,7 @@ static void work_unchecked(const char *sql)
     query(my, sql);
 }
 
-TEST(test_reader_needs_no_counters_only_mariadb)
+TEST(test_reader_needs_no_counters)
 {
     static const char *const settings[] = {"DO 0", "SET sql_mode = ORACLE",
                                            "SET autocommit = 0, sql_select_limit = 0"};
@@ -74,7 +74,7 @@ TEST(test_reader_needs_no_counters_only_mariadb)
 }
 
 /* Of every three rounds, only the last has had a proof. */
-TEST(test_savepoints_work_in_any_mode_only_mariadb)
+TEST(test_savepoints_work_in_any_mode)
 {
     for (int i = 0; i < 2 * 3; i++) {
         txn *t;
@@ -94,7 +94,7 @@ TEST(test_savepoints_work_in_any_mode_only_mariadb)
     }
 }
 
-TEST(test_insert_after_a_read_needs_no_counters_only_mariadb)
+TEST(test_insert_after_a_read_needs_no_counters)
 {
     for (int is_alone = 0; is_alone < 2; is_alone++) {
         txn *t = begin(0, is_alone);
@@ -107,7 +107,7 @@ TEST(test_insert_after_a_read_needs_no_counters_only_mariadb)
     }
 }
 
-TEST(test_write_after_a_read_is_found_without_a_report_only_mariadb)
+TEST(test_write_after_a_read_is_found_without_a_report)
 {
     for (int i = 0; i < 2 * 2; i++) {
         txn *t = begin(0, i % 2 == 0);
@@ -130,7 +130,7 @@ static void assert_gap_is_locked(const char *sql)
 }
 
 /* XA PREPARE would release the gap's lock. */
-TEST(test_write_without_rows_keeps_its_locks_only_mariadb)
+TEST(test_write_without_rows_keeps_its_locks)
 {
     txn *t = begin(0, false);
 
@@ -140,7 +140,7 @@ TEST(test_write_without_rows_keeps_its_locks_only_mariadb)
     assert_ends(t, TX_OK, 0, 0);
 }
 
-TEST(test_found_rows_keeps_its_answer_only_mariadb)
+TEST(test_found_rows_keeps_its_answer)
 {
     txn *t = begin(0, true);
 
@@ -161,7 +161,7 @@ static void assert_lacks_aria(const char *sql)
 }
 
 /* With Aria, the server would not commit in step with its binary log. */
-TEST(test_no_writer_keeps_the_engine_of_the_proof_only_mariadb)
+TEST(test_no_writer_keeps_the_engine_of_the_proof)
 {
     before_request = assert_lacks_aria;
     for (int i = 0; i < 2 * 2; i++) {
@@ -177,7 +177,7 @@ TEST(test_no_writer_keeps_the_engine_of_the_proof_only_mariadb)
     }
 }
 
-TEST(test_reader_of_an_aria_table_only_mariadb)
+TEST(test_reader_of_an_aria_table)
 {
     world_sql(kit.bank[1], "CREATE TABLE archive ENGINE = Aria AS SELECT 1 AS n");
     for (int is_alone = 0; is_alone < 2; is_alone++) {
@@ -190,7 +190,7 @@ TEST(test_reader_of_an_aria_table_only_mariadb)
 }
 
 /* The function appears inside the branch. A lock after the read makes libtx read the counters too late. */
-TEST(test_new_function_is_noticed_only_mariadb)
+TEST(test_new_function_is_noticed)
 {
     for (int i = 0; i < 2 * 3; i++) {
         txn *t = begin(0, i % 3 != 0);
@@ -208,7 +208,7 @@ TEST(test_new_function_is_noticed_only_mariadb)
 }
 
 /* The branch may have written, but XA PREPARE would release its lock. */
-TEST(test_new_function_makes_a_locker_retry_only_mariadb)
+TEST(test_new_function_makes_a_locker_retry)
 {
     create_function("bank");
     for (int i = 0; i < 2; i++) {
@@ -227,7 +227,7 @@ TEST(test_new_function_makes_a_locker_retry_only_mariadb)
 }
 
 /* A lock on mysql.proc says nothing about functions. */
-TEST(test_proof_that_times_out_is_tried_again_only_mariadb)
+TEST(test_proof_that_times_out_is_tried_again)
 {
     MYSQL *root = connect_root();
     txn *t = begin(0, true);
@@ -245,14 +245,14 @@ TEST(test_proof_that_times_out_is_tried_again_only_mariadb)
 }
 
 /* As with a connection for each request. */
-TEST(test_first_branch_gains_too_only_mariadb)
+TEST(test_first_branch_gains_too)
 {
     step_renew_mariadb(&conn, ABILITIES);
     assert_reads(0, true);
     assert_int_equal(n_counts, 1);
 }
 
-TEST(test_function_outlasts_the_branch_that_called_it_only_mariadb)
+TEST(test_function_outlasts_the_branch_that_called_it)
 {
     MYSQL *root = connect_root();
     txn *t = begin(0, false);
@@ -267,7 +267,7 @@ TEST(test_function_outlasts_the_branch_that_called_it_only_mariadb)
 }
 
 /* The session has written before, and the counters cannot show when. */
-TEST(test_new_function_refuses_no_read_only_branch_only_mariadb)
+TEST(test_new_function_refuses_no_read_only_branch)
 {
     for (int is_alone = 0; is_alone < 2; is_alone++) {
         create_function("bank");
@@ -290,7 +290,7 @@ static void assert_counters_decide(void)
     }
 }
 
-TEST(test_counters_decide_without_the_proof_only_mariadb)
+TEST(test_counters_decide_without_the_proof)
 {
     struct world_output o;
     txn *t;
@@ -312,7 +312,7 @@ TEST(test_counters_decide_without_the_proof_only_mariadb)
     assert_counters_decide();
 }
 
-TEST(test_reader_notices_a_reset_only_mariadb)
+TEST(test_reader_notices_a_reset)
 {
     for (int is_alone = 0; is_alone < 2; is_alone++) {
         txn *t = begin(0, is_alone);
@@ -326,7 +326,7 @@ TEST(test_reader_notices_a_reset_only_mariadb)
     }
 }
 
-TEST(test_write_after_the_proof_is_noticed_only_mariadb)
+TEST(test_write_after_the_proof_is_noticed)
 {
     txn *t = begin(0, false);
     struct tx_request r;
@@ -344,7 +344,7 @@ TEST(test_write_after_the_proof_is_noticed_only_mariadb)
     assert_int_equal(kit_receipts(&kit, "kept"), 0);
 }
 
-TEST(test_serializable_reader_keeps_its_locks_only_mariadb)
+TEST(test_serializable_reader_keeps_its_locks)
 {
     txn *t;
 
@@ -360,7 +360,7 @@ TEST(test_serializable_reader_keeps_its_locks_only_mariadb)
 }
 
 /* The proof trusts these functions. One of them changes a setting in performance_schema, which is no data. */
-TEST(test_functions_of_the_server_only_read_only_mariadb)
+TEST(test_functions_of_the_server_only_read)
 {
     assert_int_equal(
         world_sql_number(kit.bank[1],

@@ -79,6 +79,7 @@ test("mysql2: libtx's columns keep their names, because the driver compiles a pa
   const client = makeClient(), pool = bankM.makePool({}, 1), names = new Set();
   const [[raw]] = await Promise.all([once(pool, 'acquire'), deposit(client, bankM, pool)]), query = raw.query.bind(raw);
   raw.query = (...request) => query(...request).on('fields', fields => fields?.forEach(({ name }) => names.add(name)));
-  for (let round = 0; round < 3; round++) await deposit(client, bankM, pool);
+  // A writer's requests have no result, but those for any other branch have.
+  for (let round = 0; round < 3; round++) await client.transaction(async t => (await t.connect(bankM.resource, pool)).query('DO 0'));
   assert.equal(names.size, 1);
 });

@@ -43,6 +43,10 @@ test("the words of MariaDB's compound statements are no effects, but may hide so
   assert.deepEqual(findControls('CALL p()', 'postgresql'), []);
 });
 
+test("a lock may follow an executable comment's version without a blank", () => {
+  assert.ok(locksRows('SELECT a FROM t /*!50000FOR UPDATE*/', 'mysql'));
+});
+
 test('the shared lists of locks and writes', () => {
   for (const [name, rule] of Object.entries({ locks: locksRows, writes: mayWrite })) {
     for (const [database, verdict, json] of readRows(`${name}.tsv`)) {

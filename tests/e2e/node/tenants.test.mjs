@@ -200,6 +200,27 @@ for (const bank of [bankA, bankM]) {
     });
   }
 
+  test(`${bank.driver}: a statement that waits for a lock keeps its tenant after its connection's release`, async () => {
+    let current;
+    const pool = attach(bank.resource, bank.makePool()).on('acquire', connection => connection.query(choose(current)));
+    const take = tenant => ((current = tenant), bank === bankA ? pool.connect() : pool.getConnection());
+    const lock = 'FROM accounts WHERE id = 1 FOR UPDATE';
+    await client.transaction(async () => {
+      const holder = await take('holder');
+      await holder.query('BEGIN');
+      await holder.query(`SELECT 1 ${lock}`);
+      const early = await take('early'), waiting = early.query(`${look} ${lock}`);
+      early.release();
+      const late = await take('late');
+      assert.equal(await read(late), 'late');
+      late.release();
+      await holder.query('COMMIT');
+      const result = await waiting;
+      holder.release();
+      assert.deepEqual(Object.values((result.rows ?? result[0])[0]), ['early']);
+    });
+  });
+
   test(`${bank.driver}: a listener's failed statement stops its borrower, and forbids the commit`, async () => {
     const pool = attach(bank.resource, bank.makePool());
     await assert.rejects(client.transaction(async () => {

@@ -99,7 +99,8 @@ export class Lender {
         const isFirst = !borrower.isReleased;
         borrower.isReleased = true;
         this.#unused.delete(borrower);
-        this.#tenants.noteRelease(borrower, isClosed);
+        borrower.isClosed ||= isClosed;
+        this.#passOnSettings(borrower);
         if (isFirst) runHook(() => hooks?.release?.(connection));
       },
     });
@@ -107,6 +108,11 @@ export class Lender {
     if (hooks?.isAwaited) await acquired;
     this.#unused.add(borrower);
     return connection;
+  }
+
+  /** Gives up a released borrower's settings, unless one of its statements still waits, and must run with them. */
+  #passOnSettings(borrower: Borrower): void {
+    if (!this.#waiting.some(job => job.borrower === borrower)) this.#tenants.noteRelease(borrower, borrower.isClosed ?? false);
   }
 
   /** Forbids the commit if a borrower is in the middle of its work. */
@@ -208,7 +214,7 @@ export class Lender {
     this.#isBusy = true;
     const finish = (settle: (outcome: unknown) => void, outcome: unknown) => {
       this.#isBusy = false;
-      if (job.borrower.isReleased) this.#tenants.noteRelease(job.borrower, false);
+      if (job.borrower.isReleased) this.#passOnSettings(job.borrower);
       settle(outcome);
       this.#advance();
     };

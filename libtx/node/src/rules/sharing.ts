@@ -40,6 +40,8 @@ export interface Borrower {
   /** It has sent a BEGIN, even a refused one, so its ROLLBACK must be accepted. An ORM sends that in either case. */
   hasTriedToBegin?: boolean;
   isReleased?: boolean;
+  /** It has closed its connection, and not only released it. */
+  isClosed?: boolean;
   /** Its latest mark of each name. */
   marks?: Map<string | undefined, Mark>;
   /** Its oldest mark. The later ones cover a part of the same work, so only this one follows the row locks. */

@@ -152,7 +152,7 @@ function readWords(text: string, dialect: Dialect): string {
 
 /** Whether the text takes locks that are meant to keep other transactions out. */
 export function locksRows(text: string, dialect: Dialect): boolean {
-  if (!mayHave(/\bfor\b|lock/i, text)) return false;
+  if (!mayHave(/(?<![a-z_])for\b|lock/i, text)) return false;
   return /\bfor (no key |key )?(update|share)\b|\block in share mode\b|advisory_xact_lock/.test(readWords(text, dialect)) ||
     (/lock/i.test(text) && readHeads(text, dialect).some(([verb]) => verb === 'lock'));
 }

@@ -24,7 +24,7 @@ _LOCK_VERB = re.compile(r'(?:^|[;\n\r]|\*/|\\N|\b(?:BEGIN|THEN|ELSE|LOOP))(?:[ \
 _LOCK_WORD = re.compile(r'LOCK(?<![BC_]LOCK)[\s"/\\-]')  # far quicker to search for
 # One statement that leaves no quotation or comment open, in any dialect and backslash mode.
 _CLOSED = re.compile(
-    r"""(?:[^'"`$#/;-]*+(?:"[^"]*+(?<!\\)"|'[^']*+(?<!\\)'|`\w*+`|\$[0-9]|-(?!-)|/(?!\*)))*[^'"`$#/;-]*+;?""")
+    r"""(?:[^'"`$#/;-]*+(?:"[^"]*+(?<!\\)"|'[^']*+(?<!\\)'|`\w*+`|\$[0-9]|-(?!-)|/(?!\*)))*+[^'"`$#/;-]*+;?""")
 _QUOTATION = re.compile(r"""[eE]?'|["`]|\$.""")
 _FIRST_WORD = re.compile(r"(?:[\s(]|/\*.*?\*/|(?:--|#)[^\n]*+)*+(\w*)", re.S)
 _LATER_CHANGE = re.compile(r"(?:[();\n]|\*/)[ \t]*+(?:insert|update|delete|merge|replace)\s", re.I)
