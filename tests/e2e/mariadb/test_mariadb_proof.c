@@ -236,10 +236,11 @@ TEST(test_proof_that_times_out_is_tried_again)
     query(my, "SET lock_wait_timeout = 0");
     query(root, "LOCK TABLES mysql.proc WRITE");
     assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
-    assert_int_equal(run(t), TX_EROLLBACK);
+    (void)run(t);
     txn_free(t);
     query(root, "UNLOCK TABLES");
     mysql_close(root);
+    assert_int_equal(e.code, TX_EROLLBACK);
     assert_reads(0, true);
     assert_price(2, 0, 0);
 }
