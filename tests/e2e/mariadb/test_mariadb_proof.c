@@ -329,20 +329,7 @@ TEST(test_reader_notices_a_reset)
 
 TEST(test_write_after_the_proof_is_noticed)
 {
-    txn *t = begin(0, false);
-    struct tx_request r;
-
-    work(READ);
-    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
-    while (txn_step(t, &r) != TX_QUERY || r.user != &conn)
-        step_serve(t, &r);
-    assert_non_null(strstr(r.sql, "prove_no_function"));
-    step_serve(t, &r);
-    work(WRITE);
-    assert_int_equal(run(t), TX_EROLLBACK);
-    assert_non_null(strstr(e.msg, "used during the commit"));
-    txn_free(t);
-    assert_int_equal(kit_receipts(&kit, "kept"), 0);
+    assert_stray_write_is_refused("prove_no_function");
 }
 
 TEST(test_serializable_reader_keeps_its_locks)

@@ -323,21 +323,8 @@ TEST(test_own_requests_are_no_strays)
 /* The write follows the request that reads the counters. */
 TEST(test_stray_write_of_a_reader)
 {
-    struct tx_request r;
-    txn *t;
-
     expect_reader();
-    t = begin(0, false);
-    work(READ);
-    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
-    while (txn_step(t, &r) != TX_QUERY || r.user != &conn)
-        step_serve(t, &r);
-    step_serve(t, &r);
-    work(WRITE);
-    assert_int_equal(run(t), TX_EROLLBACK);
-    assert_non_null(strstr(e.msg, "used during the commit"));
-    txn_free(t);
-    assert_int_equal(kit_receipts(&kit, "kept"), 0);
+    assert_stray_write_is_refused("VARIABLE_VALUE");
 }
 
 /* The loss shows before XA COMMIT leaves, so no agent has to look the outcome up. */

@@ -129,6 +129,25 @@ static inline void assert_reads(unsigned flags, bool is_alone)
     assert_ends(t, TX_OK, 0, 0);
 }
 
+/* A reader beside a writer writes after the first request of its commit, whose text must contain `check`. */
+static inline void assert_stray_write_is_refused(const char *check)
+{
+    txn *t = begin(0, false);
+    struct tx_request r;
+
+    work(READ);
+    assert_int_equal(txn_start_commit(t, TXN_COMPLETED, &e), TX_OK);
+    while (txn_step(t, &r) != TX_QUERY || r.user != &conn)
+        step_serve(t, &r);
+    assert_non_null(strstr(r.sql, check));
+    step_serve(t, &r);
+    work(WRITE);
+    assert_int_equal(run(t), TX_EROLLBACK);
+    assert_non_null(strstr(e.msg, "used during the commit"));
+    txn_free(t);
+    assert_int_equal(kit_receipts(&kit, "kept"), 0);
+}
+
 static inline void assert_locked_until_committed(const char *sql)
 {
     static const char is_free[] = "SELECT COUNT(*) FROM accounts WHERE id = 1 FOR UPDATE SKIP LOCKED";
