@@ -48,10 +48,6 @@
 #define ONLY_IF(condition) "SET STATEMENT sql_notes = IF(" condition ", 1, 2) FOR "
 #define IN_UTC_ONLY_IF(condition) "SET STATEMENT time_zone = IF(" condition ", '+00:00', NULL) FOR "
 
-/* See sql/setup-mariadb.sql. After its success the server refuses SAVEPOINT, and no longer commits in step with
- * its binary log. So it must be the last check of a reader. */
-#define PROVE "CALL assent.prove_no_function()"
-
 #define NOTE_CONDITION COUNT_CONDITIONS "IF " CONDITIONS " > 0 THEN " STORE_LAST_CONDITION "END IF; "
 
 /* Selects the columns as one text of digits, hexadecimal digits and commas. The session's character set for
@@ -148,6 +144,15 @@ static int mariadb_sql_end_reader(const struct mariadb_facts *f, bool commits, c
                      f->xid, f->xid, sum, begun, MARIADB_STRAYED);
     n += snprintf(to + n, size - (size_t)n, "XA END %s", f->xid);
     return commits ? n + snprintf(to + n, size - (size_t)n, "; XA COMMIT %s ONE PHASE", f->xid) : n;
+}
+
+/* Calls the procedure of sql/setup-mariadb.sql. This must be a reader's last check, because after it the server
+ * refuses SAVEPOINT, and no longer commits in step with its binary log. */
+static int mariadb_sql_prove(const struct mariadb_facts *f, bool commits, char *to, size_t size)
+{
+    int n = snprintf(to, size, "CALL assent.prove_no_function()%s", commits ? "; " : "");
+
+    return commits ? n + mariadb_sql_write_ending(f, SQL_END_AND_COMMIT, to + n, size - (size_t)n) : n;
 }
 
 /* Checks that the session is in the branch, before a vote or commit. Without HAS_CHECKS, a failed statement may
@@ -248,9 +253,8 @@ static int mariadb_sql_parts(const struct mariadb_facts *f, enum mariadb_sql whi
     case SQL_HOLD:
         return mariadb_sql_end_reader(f, which == SQL_END_READ_ONLY, to, size);
     case SQL_PROVE:
-        return snprintf(to, size, PROVE);
     case SQL_PROVE_AND_COMMIT:
-        return snprintf(to, size, PROVE "; XA END %s; XA COMMIT %s ONE PHASE", f->xid, f->xid);
+        return mariadb_sql_prove(f, which == SQL_PROVE_AND_COMMIT, to, size);
     case SQL_CHECK_AND_PREPARE:
         return mariadb_sql_check_and_prepare(f, to, size);
     case SQL_PREPARE:
