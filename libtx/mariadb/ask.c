@@ -35,8 +35,8 @@ static enum mariadb_sql mariadb_ask_reader(struct txn_branch *b)
     return SQL_END_READ_ONLY;
 }
 
-/* Checks that a writer's session still exists, because a one-phase commit would otherwise be in doubt. A
- * receipt that checks its own session serves for that. */
+/* Checks that a writer's session still exists, because a one-phase commit would otherwise be in doubt. If the
+ * program has sent no XA, the receipt makes that check. */
 static enum mariadb_sql mariadb_ask_writer(struct mariadb_branch *m)
 {
     m->question = m->facts.has_sent_no_xa ? QUESTION_RECEIPT : QUESTION_COUNTS;
@@ -120,9 +120,9 @@ static bool mariadb_denies_proof(unsigned error)
            !mariadb_is_lost(error);
 }
 
-/* Takes the reply to the proof. If the server denies it, the counters decide. Without their first reading, a
- * reader can pass for a writer. XA PREPARE would then release its shared locks, so the vote fails if the branch
- * may have any. */
+/* Takes the reply to the proof, and falls back to the counters if the server denies it. A reader that has
+ * skipped their first reading can then pass for a writer, and XA PREPARE would release its shared locks. So the
+ * vote fails if the branch may hold such locks, and is not alone. */
 static enum mariadb_sql mariadb_continue_proof(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_branch *m = b->link;
@@ -176,7 +176,8 @@ enum mariadb_sql mariadb_ask_continue(struct txn_branch *b, struct mariadb_reply
     if (m->question == QUESTION_READER && r->error == MARIADB_STRAYED)
         return mariadb_ask_counts(m);
     if (m->question == QUESTION_READER || m->question == QUESTION_RECEIPT || is_proof) {
-        if (r->error == MARIADB_OTHER_SESSION) /* a reader's repeated commit has lost nothing either */
+        /* Report a rollback even if the driver has repeated a commit, because only a reader commits here. */
+        if (r->error == MARIADB_OTHER_SESSION)
             r->error = MARIADB_ENDED;
         mariadb_translate_ending(r);
     }

@@ -6,11 +6,13 @@
  *
  * The two statements for a known session fail in any other session, and if the settings are no longer safe. So
  * outdated facts about the session only cost time. SQL_LEARN stays in the branch, because a second XA START
- * would lose the application's SET TRANSACTION. On MariaDB, a writer's check precedes its XA START, so
- * SQL_BEGIN follows at once if it fails. With facts.has_sent_no_xa, that check leaves the server's settings to
- * the receipt.
+ * would lose the application's SET TRANSACTION.
  *
- * Without compound statements that check is a request of its own. A driver that knows that the session is not a
+ * MariaDB checks a writer's session before it runs XA START. If that check fails, no branch exists, so
+ * SQL_BEGIN follows. With facts.has_sent_no_xa, the receipt checks the server's settings, and the begin does
+ * not.
+ *
+ * Without compound statements the check is a request of its own. A driver that knows that the session is not a
  * new one may send SQL_BEGIN_UNVERIFIED instead. A pool may still have reset the session, and the settings may
  * have changed. So the vote checks both, in the receipt's key or with SQL_VERIFY, and SQL_LEARN follows if that
  * fails. It succeeds only in the session that has the branch, so a reset inside the branch forbids the commit.

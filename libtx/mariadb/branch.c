@@ -345,7 +345,8 @@ enum mariadb_sql mariadb_branch_continue(struct txn_branch *b, struct mariadb_re
         return mariadb_continue_undo(m, r);
     if (m->question == QUESTION_ENDING || m->question == QUESTION_CLEAN_UP)
         return mariadb_continue_ending(m, r);
-    if (mariadb_has_skipped_receipt(b, r)) { /* the longer statements find out whether that matters */
+    if (mariadb_has_skipped_receipt(b, r)) {
+        /* Try again with the longer statements, which establish whether the branch can still commit. */
         m->facts.has_sent_no_xa = false;
         return mariadb_branch_start(b, b->op);
     }

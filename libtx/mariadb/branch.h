@@ -12,9 +12,10 @@
  * - Counters cost more than the rest of a branch, so an expected writer begins without them. But a reader must
  *   not pass for a writer: it would lose its shared locks, and make another branch prepare. So unless the first
  *   statement is a write, SQL_STORE_WRITES precedes it.
- * - Plain SELECTs (plain_select.h) need no counters if the vote proves that the server has no stored function,
- *   or with the option read_only_selects. SQL_STORE_WRITES then precedes the first other statement. Until the
- *   proof has succeeded on a connection, only a branch that has begun with the counters tries it.
+ * - Plain SELECTs (plain_select.h) can skip the counters, because they write only through a stored function.
+ *   The vote then proves that the server has no function, unless the option read_only_selects is on. The first
+ *   statement that is not plain gets SQL_STORE_WRITES. A connection's first proof runs in a branch that has
+ * read the counters at its begin, so a failure of that proof changes no result.
  * - A branch that has begun READ ONLY needs no counters. It is still an XA branch, because the server then
  *   refuses COMMIT, implicit commits, and all statements of a deadlock's victim. After any of these,
  *   an ordinary transaction would lose its locks and go on to commit writes.

@@ -32,7 +32,7 @@ enum mariadb_sql {
     SQL_ASK_SINCE_FLUSH, /* like SQL_ASK, with ASKED_SINCE_FLUSH */
     /* Returns a row unless the counters were reset since SQL_BEGIN. */
     SQL_CONFIRM_COUNTERS,
-    /* These two are only for MariaDB. They fail if the server has a stored function, or cannot show that. */
+    /* These two are only for MariaDB. They fail unless the server shows that it has no stored function. */
     SQL_PROVE,
     SQL_PROVE_AND_COMMIT,
     /* For any driver it also checks the counters. It fails with MARIADB_STRAYED if they have changed; without

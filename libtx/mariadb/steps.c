@@ -310,8 +310,8 @@ static enum mariadb_sql mariadb_steps_take_undo(struct txn_branch *b, const stru
     return SQL_NONE;
 }
 
-/* Notes whether the statement is a plain SELECT that may run without the counters. That includes a statement
- * such as SHOW WARNINGS after one, because reading the counters would reset its answer. */
+/* Notes whether the statement is a plain SELECT that may run without the counters. A statement such as SHOW
+ * WARNINGS may follow that SELECT without them too, because reading the counters would clear the warnings. */
 static void mariadb_steps_note_select(const struct txn_branch *b, const char *sql)
 {
     struct mariadb_branch *m = b->link;

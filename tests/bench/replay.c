@@ -64,7 +64,8 @@ static int begin(struct client *c, int server, txn *t, struct tx_error *e)
     return txn_enlist_mariadb(t, order.resources[server], c->my[server], e);
 }
 
-/* Commits the driver's own transactions if `t` is NULL. Otherwise it marks a branch as the bindings do. */
+/* Runs one transaction of the script. If `t` is NULL, it commits on each server without Assent. Otherwise a
+ * branch with FOR UPDATE commits last, as in the bindings. */
 static int execute(txn *t, void *arg, struct tx_error *e)
 {
     const bool uses_agents = strcmp(order.variant, "agents") == 0;

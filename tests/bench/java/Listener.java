@@ -14,8 +14,8 @@ import org.springframework.jms.listener.SessionAwareMessageListener;
 import org.springframework.jms.support.JmsUtils;
 
 /**
- * One client's listener container, on a queue with one persistent message. Each transaction receives it, writes, and
- * sends the next number, so a lost or duplicate message fails the run.
+ * One client's listener container, on a queue with one persistent message. Each transaction receives that message,
+ * updates a row, and sends a message with the next number. A lost or duplicate message therefore fails the run.
  *
  * <p>Its thread works only on {@link #execute}, because an idle container's polls would disturb the other variants.
  */
@@ -71,7 +71,7 @@ final class Listener extends DefaultMessageListenerContainer implements Executor
         runs.add(run);
     }
 
-    /** Makes one transaction. Only a task of {@link #execute} may call it. */
+    /** Handles the next message in one transaction. Call it only from a task that {@link #execute} runs. */
     void handleNext() {
         step.run();
     }

@@ -14,7 +14,7 @@ final class PlainSetup implements Setup {
         return new JdbcTransactionManager(first);
     }
 
-    /** An XA factory of Artemis also opens ordinary connections. */
+    /** Returns the same factory, because Artemis's XA factory also opens connections without XA. */
     @Override
     public ConnectionFactory openBroker(XAConnectionFactory factory) {
         return (ConnectionFactory) factory;

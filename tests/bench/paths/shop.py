@@ -16,7 +16,7 @@ CUSTOMERS = range(1, 101)  # of each district
 ITEMS = range(1, 5001)
 ORDERS = range(1, 21)  # of each district at the start; the first half is delivered
 LONG_LINES = 60
-# The descriptions have some of SQL's keywords, as real ones do.
+# The items' descriptions contain keywords of SQL and a semicolon, because these can slow the bindings' scans.
 WORDS = ("a steel lock for the garden gate; fits either end, with two keys and a spare bolt. easy to start "
          "or release by hand in cold weather").split()
 

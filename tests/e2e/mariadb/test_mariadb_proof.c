@@ -11,7 +11,8 @@ static void warm_up(void)
 {
     renew();
     assert_writes(true);
-    assert_reads(0, true); /* so the next branch begins with the counters, and tries the proof */
+    /* The first read makes libtx expect a reader. The second begins with the counters, and tries the proof. */
+    assert_reads(0, true);
     assert_reads(0, true);
     expect_writer(&conn);
 }

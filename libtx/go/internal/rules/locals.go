@@ -149,7 +149,7 @@ func (s *Statement) switchesLocals() bool {
 }
 
 // planLocals returns the statement that restores the settings that are due, and the names of those that s will change.
-// It leaves out a name whose value is known because it has just been restored.
+// It leaves out a setting that has just been restored, because the gate already knows that value.
 func (h *history) planLocals(b *branch, s *Statement) (restore string, names []string) {
 	if !s.switchesLocals() {
 		return "", nil

@@ -106,7 +106,7 @@ export class Tenants {
     [setting.shared, setting.spare] = [spare, undefined];
   }
 
-  /** Any statement but a request for a savepoint may change a setting unseen, as in a function. */
+  /** Marks the saved values as outdated, unless the statement only handles a savepoint, because a function could change a setting. */
   #noteSending(request: Request | undefined): void {
     if (!request) for (const setting of this.#settings.values()) setting.isSaved = false;
   }
