@@ -1,4 +1,4 @@
-"""Measures the tables of the page about speed. Saves each round as it ends, in build/bench."""
+"""Measures the tables of the pages about speed. Saves each round as it ends, in build/bench."""
 
 import argparse
 import json
@@ -15,7 +15,7 @@ from report import Report
 from results import PUBLISHED
 
 PARTS = [*SETTINGS, *parts.OTHER_PARTS]
-PAGES = ["README.md", "docs/reference/speed.md"]
+PAGES = ["README.md", "docs/reference/speed.md", "tests/bench/RESULTS.md"]
 TABLE = re.compile(r"(?s)(<!-- make bench: (\w+) -->\n).*?(?=<!-- end -->)")
 
 

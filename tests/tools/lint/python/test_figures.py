@@ -39,7 +39,7 @@ def test_every_row_has_been_measured():
 def test_a_partial_run_changes_only_its_row():
     rounds = [make_round(assent=ours, in_turn=50, in_parallel=theirs)
               for ours, theirs in ((700, 100), (8000, 1000), (500, 10))]
-    page = "docs/reference/speed.md"
+    page = "tests/bench/RESULTS.md"
     before, after = (main.render(new, ROOT)[page].splitlines() for new in ([], rounds))
     assert [new for old, new in zip(before, after, strict=True) if new != old] == [
         "| Node, pg | **8.00** ±10.75 | 700 | 1.0 : 1.0 | 3000 : 3000 |"]
