@@ -314,7 +314,7 @@ TEST(test_who_has_not_heard_of_a_key)
 
 TEST(test_restart_one_after_the_other)
 {
-    follow("docs/operations/groups.md", "## Restart the nodes", 1);
+    follow("docs/operations/install.md", "## Restart the nodes", 1);
     end_work();
 }
 

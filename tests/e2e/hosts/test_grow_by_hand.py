@@ -1,10 +1,10 @@
-"""Runs the commands of "Grow a group" in the manual, in each host's own directory and without systemd."""
+"""Runs the commands of "Grow a group by hand" in the manual, in each host's own directory and without systemd."""
 import re
 from pathlib import Path
 
 from hosts import BANKS, TRANSFER, until
 
-PAGE = Path(__file__).parents[3] / "docs/operations/groups.md"
+PAGE = Path(__file__).parents[3] / "docs/operations/install.md"
 STAND_INS = """
     sudo() { "$@"; }
     chown() { test -f "$2"; }
@@ -20,14 +20,14 @@ STAND_INS = """
 
 
 def read_blocks(heading):
-    section = PAGE.read_text().split(f"## {heading}\n")[1].split("\n## ")[0]
+    section = PAGE.read_text().split(f"### {heading}\n")[1].split("\n##")[0]
     section = section.replace("/etc/assent", "etc").replace("10.0.0.", "10.77.0.")
     return [STAND_INS + block for block in re.findall(r"```sh\n(.*?)```", section, re.DOTALL)]
 
 
 def test_a_node_from_setup_grows_by_hand(three):
     m1, m2, m3 = three
-    open_node, form = read_blocks("Grow a group")
+    open_node, form = read_blocks("Grow a group by hand")
     prepare, start = read_blocks("Prepare a node")
     for host in three:
         host.run('mkdir -m 700 "$node"; ln -s "$node" etc')

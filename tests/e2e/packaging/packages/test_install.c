@@ -90,7 +90,7 @@ TEST(test_files)
         "usr/share/man/man8/txcoordd.8",
         "usr/lib/systemd/system/txcoordd.service",
         "usr/lib/systemd/system/txagentd.service",
-        "usr/share/doc/assent/operations/tutorial.md",
+        "usr/share/doc/assent/operations/install.md",
         "usr/share/assent/examples/txcoordd.conf",
         "usr/share/assent/examples/txagentd.conf",
         "usr/lib/sysusers.d/assent.conf",
