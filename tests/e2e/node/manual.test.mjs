@@ -37,8 +37,12 @@ const given = {
   },
 };
 
-for (const page of ['node', 'outcomes', 'jobs', 'locks', 'testing']) {
-  for (const { code, heading } of readBlocks(`docs/guide/${page}.md`)) {
+/** The sections of node.md whose blocks the tests in libraries/ run. */
+const WITH_LIBRARIES = ['Frameworks and ORMs', 'Queues'];
+
+for (const page of ['node', 'transactions', 'jobs', 'locks', 'development']) {
+  for (const { code, heading, section } of readBlocks(`docs/guide/${page}.md`)) {
+    if (page === 'node' && WITH_LIBRARIES.includes(section)) continue;
     test(`the block under "${heading}" in ${page}.md`, async () => {
       await assertTransfer(() => runBlock(code, given));
       await assertNoTransferTo(bankM, () => runBlock(code, given));
@@ -52,8 +56,8 @@ for (const [failure, output, amount] of [
   [[InDoubtError], /^in doubt: \S+\noutcome: aborted$/, 0],
   [[InDoubtError, { committed: true }], /^in doubt: \S+\noutcome: committed$/, 10],
 ]) {
-  test(`outcomes.md prints ${output}`, async () => {
-    const [{ code }] = readBlocks('docs/guide/outcomes.md'), client = new TestingClient(), lines = [];
+  test(`transactions.md prints ${output}`, async () => {
+    const [{ code }] = readBlocks('docs/guide/transactions.md'), client = new TestingClient(), lines = [];
     const console = { log: (...words) => lines.push(words.join(' ')) };
     if (failure) client.failNextCommit(...failure);
     await assertChange([bankA, bankM], 1, [0 - amount, amount], () => runBlock(code, { ...given, client, console }));

@@ -1,4 +1,4 @@
-"""The forms that docs/guide/django.md advises, and what happens without them."""
+"""The forms that docs/guide/python.md advises for Django, and what happens without them."""
 
 import contextlib
 
@@ -32,7 +32,7 @@ def fail(**_):
 @pytest.mark.parametrize("alias, names_sender", [("default", True), ("bank_m", True), ("default", False)])
 def test_a_handler_commits_with_the_sender(monkeypatch, alias, names_sender):
     monkeypatch.setitem(connections["bank_m"].settings_dict, "ASSENT_ATOMIC", True)
-    block = find_block("django.md", "@receiver")
+    block = find_block("Signal handlers", "@receiver")
     names = dict(receiver=receiver, post_delete=signals.post_delete, Account=Account, atomic=atomic, add=add)
     account = Account.objects.using(alias).create(id=101, balance=10)
     exec(block if names_sender else block.replace("atomic(using, ", "atomic("), names)
@@ -91,7 +91,7 @@ def test_commands_with_ddl_run_without_assent_atomic():
         return python("-c", MANAGE.format(database=database, setting=setting), *command, **options)
 
     database = dict(connections["bank_m"].settings_dict, ASSENT_RESOURCE="bank_m", ASSENT_ATOMIC=True)
-    advice = find_block("django.md", "createcachetable")
+    advice = find_block("Signal handlers", "createcachetable")
     try:
         assert "XAER_RMFAIL" in manage("", "createcachetable", "entries", status=1)
         manage(advice, "createcachetable", "entries")

@@ -47,7 +47,7 @@ def pay(request, ending):
 def pay_and_mail(request, ending):
     names = dict(atomic=atomic, app=jobs_celery.app, send_mail=jobs_celery.send_mail,
                  account=django_site.Account(1))
-    exec(find_block("django.md", "t.enlist"), names)
+    exec(find_block("A transaction for each request"), names)
     return pay(request, ending)
 
 

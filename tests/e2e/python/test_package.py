@@ -14,7 +14,7 @@ import django_site
 import psycopg
 import pytest
 from banks import BANK_A, BANK_B, MOVED, ROOT, UNCHANGED, ask_stock, balances, missing_account
-from pages import BLOCKS, HELPERS, QUICK_START, SNAPSHOT_BLOCKS, TRANSFER_BLOCKS
+from pages import BLOCKS, HELPERS, OUTCOMES_BLOCK, QUICK_START, SNAPSHOT_BLOCKS, TRANSFER_BLOCKS
 
 site = django_site.site
 MODULES = [assent] + [importlib.import_module(each.name)
@@ -82,7 +82,7 @@ def test_the_manual_tells_the_outcomes_apart(names, capsys, failure, options, ou
     with assent.testing.Client() as client:
         if failure:
             client.fail_next_commit(failure, **options)
-        exec(BLOCKS["outcomes.md-1"], dict(names, client=client))
+        exec(BLOCKS[OUTCOMES_BLOCK], dict(names, client=client))
     assert re.fullmatch(output, capsys.readouterr().out)
     assert balances() == expected
 

@@ -25,7 +25,7 @@ def test_the_guides_line_hides_only_assents_schema(driver, bank, table):
     engine = sqlalchemy.create_engine(make_url(driver, bank), poolclass=sqlalchemy.pool.NullPool)
     metadata, options = sqlalchemy.MetaData(), {}
     with engine.connect() as connection:
-        exec(find_block("sqlalchemy.md", "include_schemas"), {
+        exec(find_block("Alembic"), {
             "context": types.SimpleNamespace(configure=options.update),
             "connection": connection, "target_metadata": metadata})
         everything = find_dropped(connection, metadata, include_schemas=True)

@@ -60,8 +60,10 @@ func TestManualShowsTestedCode(t *testing.T) {
 	tested := squeeze(read("examples/go/main.go") + read("libtx/go/internal/tests/manual_test.go") +
 		read("tests/e2e/go/libraries/services/manual_test.go"))
 	code := regexp.MustCompile("(?s)```go\n(?:// Go[^\n]*\n)?(.*?)```")
-	for _, page := range []string{"go.md", "outcomes.md", "jobs.md", "locks.md", "testing.md"} {
-		blocks := code.FindAllStringSubmatch(read("docs/guide/"+page), -1)
+	// Skip the sections of go.md that need other libraries, because tests/e2e/go/libraries checks them.
+	withLibraries := regexp.MustCompile("(?s)\n## Frameworks and ORMs\n.*\n## Rare cases\n")
+	for _, page := range []string{"go.md", "transactions.md", "jobs.md", "locks.md", "development.md"} {
+		blocks := code.FindAllStringSubmatch(withLibraries.ReplaceAllString(read("docs/guide/"+page), "\n"), -1)
 		equal(t, len(blocks) > 0, true)
 		for _, block := range blocks {
 			if !strings.Contains(tested, squeeze(block[1])) {

@@ -73,7 +73,7 @@ func TestPgxPrepareConnRunsForEachBorrower(t *testing.T) {
 	borrowFromPool(t, "bank_b", must(pgxpool.NewWithConfig(ctx, config))).expectTenants(t, "abc", false, "abc")
 }
 
-// Assent cannot see a driver's hook under database/sql, so this uses the remedy from docs/guide/pitfalls.md.
+// Assent cannot see a driver's hook under database/sql, so this uses the remedy from docs/guide/go.md.
 func TestPgxResetSessionRunsOnceUnseen(t *testing.T) {
 	db := assent.Open("bank_a", stdlib.OpenDB(*must(pgx.ParseConfig(os.Getenv("STAGE_BANK_A") + " sslmode=disable")),
 		stdlib.OptionAfterConnect(chooseContextsTenant), stdlib.OptionResetSession(chooseContextsTenant)))

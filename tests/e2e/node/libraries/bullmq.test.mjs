@@ -1,15 +1,14 @@
-// BullMQ's queues in a transaction, and the code of docs/guide/node-queues.md.
+// BullMQ's queues in a transaction, and the code under "Queues" in docs/guide/node.md.
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
 import { attach, InDoubtError, outside, retry, RolledBackError } from 'assent';
 import { Client as TestingClient } from 'assent/testing';
 import { drizzle } from 'drizzle-orm/node-postgres';
 import { createClient } from 'redis';
 import { add, assertChange, bankA, makeClient, makeGate } from '../banks.mjs';
-import { helpers } from '../pages.mjs';
+import { helpers, readSection } from '../pages.mjs';
 import { allowScripts, connection, printScripts, startRedis } from './queues.mjs';
 
 const client = makeClient();
@@ -361,10 +360,10 @@ test('assent-scripts prints five lines, or says what is wrong', async () => {
 });
 
 test('the code of the manual', async () => {
-  const blocks = [...readFileSync(new URL('../../../../docs/guide/node-queues.md', import.meta.url), 'utf8').matchAll(/^```js.*?\n(.*?)^```$/gms)];
+  const blocks = readSection('Queues');
   const { Queue } = await import('bullmq'), given = { ...helpers, attach, Queue, client, connection, pool };
   assert.equal(blocks.length, 1);
-  const run = new Function(...Object.keys(given), `return (async () => {\n${blocks[0][1].replace(/^import .*/gm, '')}})();`);
+  const run = new Function(...Object.keys(given), `return (async () => {\n${blocks[0].code.replace(/^import .*/gm, '')}})();`);
   await assertDebit(10, () => run(...Object.values(given)));
   const mail = new Queue('mail', { connection }), names = await listNames(mail);
   await mail.obliterate();

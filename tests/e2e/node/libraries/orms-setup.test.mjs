@@ -1,6 +1,5 @@
-// What docs/guide/node-orms.md says of single ORMs, and the set-ups that attach() refuses.
+// What docs/guide/node.md says of single ORMs, and the set-ups that attach() refuses.
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { beforeEach, test } from 'node:test';
 import { PrismaPg } from '@prisma/adapter-pg';
@@ -12,6 +11,7 @@ import { sql } from 'kysely';
 import { Sequelize } from 'sequelize';
 import { DataSource } from 'typeorm';
 import { bankA, bankB, bankM, makeClient, makeGate } from '../banks.mjs';
+import { readSection } from '../pages.mjs';
 import { settings } from '../settings.mjs';
 import { createNotes, readNotes } from './notes.mjs';
 import { contract, makePool, makePrisma7, openOrm } from './orms.mjs';
@@ -42,12 +42,11 @@ const USES = {
   'Prisma 7': [db => db.$extends({}).note.create({ data: { id: 1 } })],
 };
 
-const page = readFileSync('docs/guide/node-orms.md', 'utf8');
-const blocks = [...page.matchAll(/^### (.*?)\n\n```js run\n(.*?)^```$/gms)];
+const blocks = readSection('Frameworks and ORMs');
 
-test('the page has no code that is not run', () => assert.equal(blocks.length, page.match(/^```[jt]s/gm).length));
+test('the page sets up each ORM', () => assert.deepEqual(blocks.map(({ heading }) => heading), Object.keys(USES)));
 
-for (const [, heading, code] of blocks) {
+for (const { heading, code } of blocks) {
   test(`the page's set-up of ${heading}`, async t => {
     const given = { attach, url, contract, pool: makePool(bankA), PrismaClient: prisma7.PrismaClient, load: name => import(name) };
     const body = code.replace(/^import (\w+) from/gm, 'import { default: $1 } from').replace(/^import (.*) from (.*);/gm, 'const $1 = await load($2);');

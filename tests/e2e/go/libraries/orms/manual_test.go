@@ -3,7 +3,6 @@ package orms
 import (
 	"context"
 	"os"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -16,14 +15,10 @@ import (
 func TestManualShowsTestedCode(t *testing.T) {
 	read := func(path string) string { return string(must(os.ReadFile(path))) }
 	tested := read("libraries_test.go") + read("manual_test.go")
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read(os.Getenv("ASSENT_ROOT")+"/docs/guide/go-orms.md"), -1)
-	if len(blocks) == 0 {
-		t.Error("docs/guide/go-orms.md has no code")
-	}
-	for _, block := range blocks {
-		for line := range strings.Lines(block[1]) {
+	for _, block := range stage.ReadGuideBlocks(t, "Frameworks and ORMs") {
+		for line := range strings.Lines(block) {
 			if code, _, _ := strings.Cut(line, "//"); !strings.Contains(tested, strings.TrimSpace(code)) {
-				t.Errorf("no test runs this line of docs/guide/go-orms.md: %s", line)
+				t.Errorf("no test runs this line of docs/guide/go.md: %s", line)
 			}
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -84,13 +83,9 @@ func TestExampleKilledInMidCommit(t *testing.T) {
 func TestManualShowsTheExample(t *testing.T) {
 	read := func(path string) string { return string(must(os.ReadFile(path))) }
 	squeeze := func(text string) string { return strings.Join(strings.Fields(text), " ") }
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read(os.Getenv("ASSENT_ROOT")+"/docs/guide/go-queues.md"), -1)
-	if len(blocks) == 0 {
-		t.Error("docs/guide/go-queues.md has no code")
-	}
-	for _, block := range blocks {
-		if !strings.Contains(squeeze(read(examplePath)), squeeze(block[1])) {
-			t.Errorf("the example lacks this code of docs/guide/go-queues.md:\n%s", block[1])
+	for _, block := range stage.ReadGuideBlocks(t, "Queues") {
+		if !strings.Contains(squeeze(read(examplePath)), squeeze(block)) {
+			t.Errorf("the example lacks this code of docs/guide/go.md:\n%s", block)
 		}
 	}
 }

@@ -5,9 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"os"
 	"slices"
-	"strings"
 	"testing"
 
 	"go.opentelemetry.io/otel"
@@ -180,9 +178,10 @@ func TestPanicOfTheTracerChangesNoResult(t *testing.T) {
 }
 
 func TestManualWithAProviderThatIsSetLater(t *testing.T) {
-	page, err := os.ReadFile(os.Getenv("ASSENT_ROOT") + "/docs/guide/traces.md")
-	if !strings.Contains(string(page), "assentotel.Instrument(client, otel.GetTracerProvider())") {
-		t.Errorf("docs/guide/traces.md does not show this test's call (%v)", err)
+	for _, block := range stage.ReadGuideBlocks(t, "Traces") {
+		if block != "assentotel.Instrument(client, otel.GetTracerProvider())\n" {
+			t.Errorf("docs/guide/go.md shows another call than this test's:\n%s", block)
+		}
 	}
 	s := newScene(t)
 	assentotel.Instrument(s.client, otel.GetTracerProvider())

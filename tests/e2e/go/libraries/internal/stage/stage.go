@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -41,6 +42,25 @@ func Until(t testing.TB, what string, isTrue func() bool) {
 			t.Fatalf("waited in vain until %s", what)
 		}
 	}
+}
+
+// ReadGuideBlocks returns the code under this "##" heading of docs/guide/go.md. It fails the test if there is none.
+func ReadGuideBlocks(t testing.TB, heading string) []string {
+	t.Helper()
+	page, err := os.ReadFile(os.Getenv("ASSENT_ROOT") + "/docs/guide/go.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	var blocks []string
+	for _, match := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(section, -1) {
+		blocks = append(blocks, match[1])
+	}
+	if len(blocks) == 0 {
+		t.Fatalf("docs/guide/go.md has no code under %q", heading)
+	}
+	return blocks
 }
 
 // NewClient returns a client that lasts as long as the test.

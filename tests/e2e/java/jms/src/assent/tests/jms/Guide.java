@@ -9,6 +9,7 @@ import java.util.EnumMap;
 import java.util.List;
 import java.util.Map;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 
 /** Takes settings from the text of the guide, so that the tests run what it shows. */
 final class Guide {
@@ -38,9 +39,12 @@ final class Guide {
 
     private Guide() {}
 
+    /** Returns the blocks in the guide's section "Queues". */
     static List<String> listBlocks(String language) throws IOException {
+        String section = Stream.of(Files.readString(Path.of("docs/guide/java.md")).split("\n## "))
+                .filter(text -> text.startsWith("Queues\n")).findFirst().orElseThrow();
         return Pattern.compile("(?s)```" + language + "\n(.*?)```")
-                .matcher(Files.readString(Path.of("docs/guide/java-jms.md")))
+                .matcher(section)
                 .results().map(block -> block.group(1)).toList();
     }
 

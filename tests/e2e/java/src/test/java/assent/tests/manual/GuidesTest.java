@@ -79,7 +79,7 @@ class GuidesTest {
     }
 
     @ParameterizedTest
-    @ValueSource(strings = {"outcomes.md", "jobs.md", "locks.md", "testing.md"})
+    @ValueSource(strings = {"transactions.md", "jobs.md", "locks.md", "development.md"})
     void showsCodeOfThisFile(String page) throws Exception {
         String tested = Files.readString(Path.of("tests/e2e/java/src/test/java/assent/tests/manual/GuidesTest.java"));
         Pattern example = Pattern.compile("(?s)```java\n// Java[^\n]*\n(.*?)```");
