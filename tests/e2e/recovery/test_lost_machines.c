@@ -1,4 +1,4 @@
-/* test_lost_machines: the recipe of docs/operations/lost-machines.md frees a lost machine's rows, and spares
+/* test_lost_machines: the keepalive of docs/operations/resources.md frees a lost machine's rows, and spares
  * healthy work. Without the recipe the locks last for 15 minutes or more, far beyond the tests' patience.
  *
  * Only the first case runs, unless ASSENT_LOST_MACHINES is set, as by `make test-lost-machines`. */

@@ -19,7 +19,7 @@ struct settings {
 /* Returns "" in a trial without the recipe. The caller frees the text. */
 static char *read_recipe(const struct vanish *v, const char *heading, const char *language)
 {
-    const struct manual manual = {.world = v->world, .page = "docs/operations/lost-machines.md"};
+    const struct manual manual = {.world = v->world, .page = "docs/operations/resources.md"};
 
     return v->settings == VANISH_RECIPE ? manual_read_block(&manual, heading, language) : strdup("");
 }
