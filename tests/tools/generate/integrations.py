@@ -1,8 +1,8 @@
 #!/usr/bin/python3
-"""integrations.py [--check] writes the table of libraries in docs/reference/stability.md.
+"""integrations.py [--check] writes the table of libraries in docs/reference/guarantees.md.
 
 The versions come from facts.toml and from the files that pin the tests' dependencies. A library counts as
-private if private-names.md has a row for it. With --check it writes nothing, and fails if the page is out of
+private if PRIVATE-NAMES.md has a row for it. With --check it writes nothing, and fails if the page is out of
 date. Run it in the repository's root.
 """
 
@@ -11,8 +11,8 @@ import sys
 import tomllib
 from pathlib import Path
 
-PAGE = Path("docs/reference/stability.md")
-PRIVATE_NAMES = Path("docs/internals/private-names.md")
+PAGE = Path("docs/reference/guarantees.md")
+PRIVATE_NAMES = Path("libtx/PRIVATE-NAMES.md")
 FACTS = tomllib.loads(Path("libtx/shared/facts.toml").read_text("utf-8"))["libraries"]
 
 PIP = "tests/e2e/python/requirements.txt"
