@@ -15,10 +15,11 @@ from test_setup_tls import certify
 
 from hosts import BANKS, TRANSFER, Host, address_of, sql, until
 
-PAGE = Path(__file__).parents[3] / "docs/operations/lost-majority.md"
+PAGE = Path(__file__).parents[3] / "docs/operations/recover.md"
 RESTORE = 'txadmin restore --directory "$node"'
-ADAPTATIONS = {"sudo ": "", "txadmin restore": RESTORE, "forget --all": "forget --all --yes"}
-FIRST, OTHERS, LAST = "1. Bring commits back", "2. Add the other machines", "3. Check the keys, and clean up"
+ADAPTATIONS = {"sudo ": "", "txadmin restore": RESTORE, " --all": " --all --yes"}
+FIRST, OTHERS = "3. Bring commits back", "4. Add the other machines"
+LAST_STEPS = "5. Check the keys and resources", "6. Decide the remaining transactions", "7. Clean up"
 AS_APP = f"""{AS_PLAIN_APP} [ ! -e "$node/ca.pem" ] ||
     export ASSENT_TLS_CA="$node/ca.pem" ASSENT_TLS_CERT="$node/cert.pem" ASSENT_TLS_KEY="$node/key.pem";"""
 AT_RENAME = "strace -o /dev/null -e inject=/^rename:signal=KILL:when="
@@ -123,7 +124,8 @@ def test_a_survivor_restores_and_its_agent_proves_a_decision(three: list[Host], 
     m1, m2 = lose([m1, m2], folders, new_hosts)
     assert "two voters" in m1.run(read_block(OTHERS))
     assert "All 3 machines are members" in m2.run(read_block(OTHERS))
-    m3.run(read_block(LAST))
+    for step in LAST_STEPS:
+        m3.run(read_block(step))
     assert "All 3 machines are members" in m3.run(read_block(FIRST))
     assert count_restores(m3) == 1 and m3.read("txagentd.pid") == agent
     lead(m1)

@@ -1,5 +1,5 @@
 /* test_survivor: two of three nodes are lost, and the third has restarted. The tests run in order: they follow
- * docs/operations/backup.md from the last good backup to a restored group of three. No step may destroy that
+ * docs/operations/recover.md from the last good backup to a restored group of three. No step may destroy that
  * backup. */
 #include <stdio.h>
 #include <string.h>
@@ -57,7 +57,7 @@ static void follow(const char *heading, const char *backup)
 
     manual_follow(
         &(struct manual){
-            .world = kit.world, .page = "docs/operations/backup.md", .words = words, .act = run_systemctl},
+            .world = kit.world, .page = "docs/operations/recover.md", .words = words, .act = run_systemctl},
         heading);
 }
 
@@ -146,11 +146,11 @@ TEST(test_salvage_and_restore)
     const char *id = half_committed.results[0].id;
 
     start_alone(SURVIVOR);
-    follow("### 1. Get the newest ledger", "assent.backup");
+    follow("**1. Get the newest ledger", "assent.backup");
     assert_shell("txadmin backup - --salvage >out && cmp out salvaged.backup", DONE, id);
     assert_shell("txadmin --json backup --salvage third", DONE, "\"unconfirmed_total\":\t1");
-    follow("### 2. Stop all old nodes", "");
-    follow("### 3. Start one node from the backup", "salvaged.backup");
+    follow("**2. Stop all old nodes", "");
+    follow("**3. Start one node from the backup", "salvaged.backup");
     assert_shell("txadmin --coordinators ${ASSENT_COORDINATORS%%,*} --identity observer.key status", DENIED,
                  "");
     assert_shell("txadmin resources", DONE, "bank_b");
@@ -167,10 +167,7 @@ TEST(test_salvage_and_restore)
     kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "commit", "--yes"), DONE, "commit");
     kit_assert_sound(&kit);
     assert_int_equal(kit_receipts(&kit, id), 2);
-    manual_follow(&(struct manual){.world = kit.world,
-                                   .page = "docs/operations/lost-majority.md",
-                                   .words = WORLD_ARGS("sudo ", "")},
-                  "## Resolve the remaining transactions");
+    follow("### 6. Decide the remaining transactions", "");
 }
 
 TEST(test_backups_go_on_in_the_new_log)
@@ -179,8 +176,8 @@ TEST(test_backups_go_on_in_the_new_log)
     assert_shell("test ! -s out", DONE, "");
     assert_shell("txadmin backup assent.backup", DONE, "is now assent.backup.before-restore-1");
     assert_shell("cmp good assent.backup.before-restore-1", DONE, "");
-    follow("### Keep several backups", "assent.backup");
-    follow("### Write to standard output", "assent.backup");
+    follow("to keep several backups", "assent.backup");
+    follow("writes to standard output", "assent.backup");
     assert_shell("test ! -e assent.backup.before-restore-2", DONE, "");
 }
 

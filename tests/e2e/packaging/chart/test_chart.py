@@ -419,12 +419,13 @@ def test_a_restore_runs_one_coordinator_and_restarts_no_agent():
     assert one(rendered, "Deployment") == one(render(BASIC), "Deployment")
 
 
-def test_the_manuals_restore_deletes_the_data_but_not_the_backups() -> None:
+@pytest.mark.parametrize("page", ["recover.md", "restore-points.md"])
+def test_the_manuals_restore_deletes_the_data_but_not_the_backups(page: str) -> None:
     rendered = render(BASIC)
     coordinators, txcoordd = one(rendered, "StatefulSet"), container(rendered, "StatefulSet")
     (directory,) = (arg.partition("=")[2] for arg in txcoordd["args"] if arg.startswith("--backup_dir="))
     (volume,) = (mount["name"] for mount in txcoordd["volumeMounts"] if mount["mountPath"] == directory)
-    restore = (CHART.parents[2] / "docs/operations/kubernetes.md").read_text().partition("\n## Restore\n")[2]
+    restore = (CHART.parents[2] / "docs/operations" / page).read_text()
     terms = restore.partition("kubectl delete pvc -l ")[2].split()[0].strip("'").split(",")
 
     def is_deleted(template: dict) -> bool:
