@@ -21,7 +21,6 @@ from mkdocs.structure.toc import get_toc
 from render import Document, plain_text
 
 INDEX = Path("docs/index.md")
-NPM_STUB = INDEX.with_name("node.md")  # an installed path; npm packs no symbolic links
 README = Path("README.md")
 START = "index.md"  # the start page's name; the index becomes CONTENTS
 CONTENTS = "contents.md"
@@ -30,21 +29,21 @@ START_NEXT = """
 ## Next
 
 - [Quick start](docs/guide/quickstart.md): a first commit and a first crash, in C, Python, Node, Go or Java
-- [Languages and databases](README.md#languages-and-databases), followed by the cost and the limits
+- [Languages and databases](README.md#languages-and-databases), followed by the limits and the cost
 - [All pages of the manual](docs/index.md)
 """
 API = Path("build/api")  # written by docs/tools/api/generate
-# The first page of each API reference, by its heading in the index. ASSENT_API selects languages.
+# The first page of each API reference, by the name of its language and guide. ASSENT_API selects languages.
 API_PAGES = {language: pages for language, pages in {
-    "Python": {"Python API": "python/assent.html"},
-    "Node": {"Node API": "node/index.html"},
-    "Go": {"Go API": "go/index.md"},
-    "Java": {"Java API": "java/assent/index.html", "Spring API": "java/assent-spring-boot-starter/index.html"},
-}.items() if language.lower() in os.environ.get("ASSENT_API", "").split()}
+    "python": {"Python API": "python/assent.html"},
+    "node": {"Node API": "node/index.html"},
+    "go": {"Go API": "go/index.md"},
+    "java": {"Java API": "java/assent/index.html", "Spring API": "java/assent-spring-boot-starter/index.html"},
+}.items() if language in os.environ.get("ASSENT_API", "").split()}
 # A search for one of these words finds the section first, although its title lacks them.
 SEARCH_WORDS = {
-    "operations/troubleshooting.html#a-transaction-is-stuck": ["recover", "recovery", "resolve", "stuck"],
-    "operations/replace.html": ["dead", "died"],
+    "operations/troubleshooting.html#a-transaction-is-stuck": ["resolve", "stuck"],
+    "operations/recover.html": ["recover", "recovery", "dead", "died"],
 }
 PICTURES = (".png", ".svg")
 LANGUAGES = {".conf": "ini", ".h": "c", ".mjs": "js", ".yml": "yaml"}  # other suffixes name their language
@@ -124,23 +123,25 @@ def resolve_links(path: Path, file: File, files: Files, config: MkDocsConfig) ->
 
 
 def read_navigation() -> list[Any]:
-    """Make a section of each heading of the index. A page stands in the first section that links to it."""
-    unlisted = {site_path(path) for path in INDEX.parent.rglob("*.md") if path not in (INDEX, NPM_STUB)}
+    """Make a section of each heading of the index. A page stands in the first section that links to it.
+
+    A language's API reference follows its guide.
+    """
+    unlisted = {site_path(path) for path in INDEX.parent.rglob("*.md") if path != INDEX}
     sections: list[list[Any]] = [[{"Home": START}, {"Contents": CONTENTS}]]  # from the top to the current one
-    by_heading: dict[str, list[Any]] = {}
+    api_by_guide = {f"guide/{language}.md": pages for language, pages in API_PAGES.items()}
     for opening, inline in itertools.pairwise(Document(read_as_markdown(INDEX)).tokens):
         if opening.type == "heading_open" and opening.tag != "h1":
             sections[int(opening.tag[1]) - 1:] = [[]]
             sections[-2].append({plain_text(inline.children): sections[-1]})
-            by_heading[plain_text(inline.children)] = sections[-1]
         tokens = iter(inline.children or ())
         for token in tokens:
             if len(sections) > 1 and (name := str(token.attrGet("href"))) in unlisted:
                 title = plain_text(list(itertools.takewhile(lambda part: part.type != "link_close", tokens)))
                 sections[-1].append({title: name})
+                sections[-1] += [{label: site_path(API / page)}
+                                 for label, page in api_by_guide.get(name, {}).items()]
                 unlisted.remove(name)
-    for language, pages in API_PAGES.items():
-        by_heading[language] += [{title: site_path(API / page)} for title, page in pages.items()]
     for name in sorted(unlisted):
         log.warning("%s lacks %s. Link to it in one of the sections.", INDEX, name)
     return sections[0]
@@ -154,7 +155,7 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
     add_file(README, files, config, START)
     add_file(INDEX, files, config)
     for language in API_PAGES:
-        for path in (API / language.lower()).rglob("*"):
+        for path in (API / language).rglob("*"):
             if path.is_file():
                 add_file(path, files, config)
     return files
@@ -195,6 +196,8 @@ def on_post_build(config: MkDocsConfig) -> None:
     for entry in index["docs"]:
         if entry["location"] in SEARCH_WORDS:
             entry["tags"] = SEARCH_WORDS[entry["location"]]
+    for location in sorted(SEARCH_WORDS.keys() - {entry["location"] for entry in index["docs"]}):
+        log.warning("SEARCH_WORDS names %s, which the site lacks.", location)
     for _, entries in itertools.groupby(index["docs"], lambda entry: str(entry["location"]).partition("#")[0]):
         page, *sections = entries
         if sections:
