@@ -87,6 +87,14 @@ struct tx_error {
     char msg[256];
 };
 
+/* What a program can know about an error besides its code. */
+struct tx_cause {
+    char resource[64]; /* the resource that has failed; "": none is to blame */
+    char sqlstate[6];  /* "": the database has given none */
+    unsigned number;   /* MariaDB's or MySQL's number for the error; 0: none */
+    int is_temporary;  /* 1: nothing is committed, and running the whole transaction again can succeed */
+};
+
 /* Returns the text of a code; never NULL. */
 TX_API const char *tx_strerror(int code);
 
@@ -253,6 +261,38 @@ typedef int txn_work(txn *t, void *arg, struct tx_error *error);
  * TX_EINVAL      nothing was done: an argument is NULL, or the client is another process's */
 TX_API TX_MUST_USE int txn_run(tx_client *client, txn_work *work, void *arg, unsigned attempts,
                                char id[TXN_ID_SIZE], struct tx_error *error);
+
+/* What txn_run_within() reports about its last attempt. Later releases may add fields at the end. */
+struct txn_report {
+    char id[TXN_ID_SIZE];  /* as from txn_run() */
+    struct tx_cause cause; /* why it was rolled back; all zero after any other outcome */
+    int result;            /* what `work` has returned; 0 if the attempt did not call it */
+    unsigned attempts;     /* how many attempts there were */
+};
+
+/* Like txn_run(), but it has a deadline, and reports why it has failed. Pass sizeof *report as `size`. `report`
+ * may be NULL.
+ *
+ * The deadline is `limit_ms` after the call, and covers all attempts, their pauses and the commit. 0 means no
+ * deadline. At the deadline the library cancels a running statement, and stops waiting for coordinators and
+ * databases. The result is then one of those of txn_run(): a commit, a rollback with a temporary cause, or
+ * TX_EINDOUBT with the id. Agents finish any branch that remains, and so the changes of such a commit may
+ * appear a little later.
+ *
+ * A step that must still end, such as the rollback, gets 0.2 s. So if several servers hang, the call can return
+ * about a second late. An agent gets 2 s to confirm the rollback of a CALL in MariaDB, which could have
+ * committed. The library cannot interrupt the function's own waits, as for a pool or a new connection. Limit
+ * those with txn_time_left_ms(). A connection that the library reopens keeps its own connect timeout.
+ *
+ * `work` can have its own failure count as temporary, for example if its pool is empty: it sets error->code to
+ * TX_EBUSY, and returns that code. */
+TX_API TX_MUST_USE int txn_run_within(tx_client *client, txn_work *work, void *arg, unsigned attempts,
+                                      unsigned limit_ms, struct txn_report *report, size_t size,
+                                      struct tx_error *error);
+
+/* Returns the time until the transaction's timeout, or until the deadline of txn_run_within() if that comes
+ * first. 0: the time is over. */
+TX_API unsigned txn_time_left_ms(const txn *t);
 
 /* Calls function(arg) as if the thread were not in the function of txn_run(), and returns its result. It may
  * begin transactions of its own, as for an audit record. Once one has committed, the outer function is not

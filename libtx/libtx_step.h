@@ -343,13 +343,6 @@ TX_API enum txn_wrote txn_rows_wrote(const txn_rows *rows);
 
 /* Errors */
 
-struct tx_cause {
-    char resource[64]; /* "": none is to blame */
-    char sqlstate[6];  /* "": the database has given none */
-    unsigned number;   /* MariaDB's or MySQL's number for the error; 0: none */
-    int is_temporary;  /* 1: nothing is committed, and running the whole transaction again can succeed */
-};
-
 /* Describes the latest error that a call or operation on the transaction has returned. A later call that
  * succeeds, such as the rollback, leaves the cause as it is. But once any work is or may be committed, no cause
  * is temporary. Pass sizeof *cause as `size`. */
@@ -363,6 +356,11 @@ TX_API const char *txn_message(const txn *t, const struct tx_error *error);
  * such as a serialization failure. Pass PostgreSQL's SQLSTATE and 0, or NULL and MariaDB's or MySQL's number.
  * Run the transaction again only if its rollback has returned 0. */
 TX_API int tx_is_temporary(const char *sqlstate, unsigned number);
+
+/* For a binding that enforces a transaction's timeout itself. If the coordinators have been silent for much of
+ * that timeout, returns a static text that says so. Report it instead of advising a shorter transaction.
+ * Otherwise returns NULL. It never blocks, and any thread may call it. */
+TX_API const char *tx_explain_timeout(tx_client *client, unsigned timeout_ms);
 
 /* Tasks, greenlets and goroutines */
 

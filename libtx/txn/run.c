@@ -10,6 +10,9 @@
 #include "libtx/shared/util/clock.h"
 #include "libtx/shared/util/thread.h"
 #include "libtx/txn/core/facts.h"
+#include "libtx/txn/core/time_limit.h"
+
+enum { GRACE_MS = 1000 /* for a cancelled statement to end, unless there is a deadline */ };
 
 _Static_assert(TXN_ID_SIZE >= TXID_TEXT_SIZE, "an id fits the caller's buffer");
 
@@ -20,14 +23,23 @@ struct run_resource {
     bool was_in_block; /* some call has found a block on the connection; see below */
 };
 
+/* What follows a call of the function that has failed with a temporary error. */
+enum run_sequel {
+    RUN_RETRY,
+    RUN_RESTART, /* the call has only made a connection fit, so it is no attempt */
+    RUN_GIVE_UP, /* the time is over, or the next call would fail too, so only the caller can try again */
+};
+
 struct run {
     txn_work *work;
     void *arg;
-    int cancel_state;    /* the caller's, which applies only while the function runs */
-    unsigned call;       /* counts the calls of the function, from 1 */
-    bool returns_id;     /* the caller gets the id, and may look the outcome up later */
-    bool must_restart;   /* this call has only made a connection fit, so it is no attempt */
-    bool has_lost_work;  /* a rollback has undone statements that the function does not repeat */
+    uint64_t deadline_ms; /* 0: there is none */
+    int cancel_state;     /* the caller's, which applies only while the function runs */
+    unsigned call;        /* counts the calls of the function, from 1 */
+    bool returns_id;      /* the caller gets the id, and may look the outcome up later */
+    bool has_lost_work;   /* a rollback has undone statements that the function does not repeat */
+    enum run_sequel sequel;
+    struct txn_report report;
     struct tx_error end; /* the result of the last commit or rollback */
     size_t n_resources;
     struct run_resource resources[BRANCH_LIMIT];
@@ -53,7 +65,10 @@ int run_note_loss(struct txn *t, bool looked_open, struct tx_error *e)
 {
     const struct tx_error cause = *e;
 
-    t->run->must_restart |= looked_open;
+    if (looked_open)
+        t->run->sequel = RUN_RESTART;
+    else if (t->deferred == NULL && t->run->sequel == RUN_RETRY)
+        t->run->sequel = RUN_GIVE_UP;
     if (t->deferred != NULL)
         return err_set(e, TX_EUNREACHABLE,
                        "%s (a function that uses txn_defer() must supply an open connection)", cause.msg);
@@ -88,7 +103,7 @@ void run_note_block(struct txn *t, const char *resource)
 
 static int run_restart(struct run *r, const char *why, struct tx_error *e)
 {
-    r->must_restart = true;
+    r->sequel = RUN_RESTART;
     return err_set(e, TX_EUNREACHABLE, "%s; run the transaction again", why);
 }
 
@@ -150,7 +165,7 @@ static bool run_find_statement_error(struct txn *t, bool has_failed, struct tx_e
             (is_found && !detail.is_temporary))
             continue;
         err_set(e, TX_EROLLBACK, "%s: %s", b->resource, error.msg);
-        *cause = detail;
+        *cause = cause_blame(detail, b->resource);
         is_found = true;
     }
     return is_found;
@@ -187,8 +202,14 @@ static bool run_find_failure(struct txn *t, int rc, const struct tx_error *own, 
                              struct tx_cause *cause)
 {
     *cause = (struct tx_cause){0};
-    if (clock_now_ms() >= t->begun_ms + t->timeout_ms) {
-        err_set(e, TX_EROLLBACK, EXPIRY_TEXT, (unsigned)t->timeout_ms);
+    if (txn_is_expired(t)) {
+        (void)run_find_cause(t, rc, own, e, cause); /* finds the resource of the cancelled statement */
+        *cause = txn_explain_expiry(t,
+                                    *cause->resource != '\0'            ? cause->resource
+                                    : t->unenlisted.error.code != TX_OK ? t->unenlisted.resource
+                                                                        : "",
+                                    e);
+        t->run->sequel = RUN_GIVE_UP;
         return true;
     }
     if (txn_check(t, e) != TX_OK) {
@@ -212,15 +233,16 @@ static int run_judge_end(const struct txn *t, int rc)
     return tx_result_of(rc) == TX_RESULT_COMMITTED ? TX_OK : rc;
 }
 
-/* Calls the function, and ends the transaction unless the function has. Returns a result of txn_run(). */
-static int run_work(struct run *r, struct txn *t, struct tx_error *e, bool *is_temporary)
+/* Calls the function, and ends the transaction unless the function has. Returns a result of txn_run(), and sets
+ * the report's cause and result. */
+static int run_work(struct run *r, struct txn *t, struct tx_error *e)
 {
+    struct tx_cause *cause = &r->report.cause;
     struct tx_error own = {0}, end;
-    struct tx_cause cause;
     int rc;
 
     thread_restore_cancel(r->cancel_state);
-    rc = r->work(t, r->arg, &own);
+    rc = r->report.result = r->work(t, r->arg, &own);
     r->cancel_state = thread_block_cancel();
     if (client_check_process(t->client, e) != TX_OK)
         return TX_EINVAL;
@@ -228,21 +250,27 @@ static int run_work(struct run *r, struct txn *t, struct tx_error *e, bool *is_t
     if (t->over) {
         *e = r->end;
         rc = e->code;
-        if (rc == TX_OK) {
+        if (rc == TX_OK)
             err_set(e, TX_EROLLBACK, "rolled back by the function");
-            txn_note_cause(t, (struct tx_cause){0});
-        }
-    } else if (run_find_failure(t, rc, &own, e, &cause)) {
+        else if (open_txns_is_interrupted(&t->listed)) /* txn_cause() would call even the deadline final */
+            *cause = t->cause;
+        else
+            txn_cause(t, cause, sizeof *cause);
+    } else if (run_find_failure(t, rc, &own, e, cause)) {
         rc = txn_rollback(t, &end);
         if (rc != TX_OK && t->may_be_committed)
             *e = end;
-        txn_note_cause(t, cause);
-    } else {
-        rc = txn_commit(t, TXN_COMPLETED, e);
+    } else if ((rc = txn_commit(t, TXN_COMPLETED, e)) != TX_OK) {
+        txn_cause(t, cause, sizeof *cause);
     }
-    txn_cause(t, &cause, sizeof cause);
-    *is_temporary = t->over && cause.is_temporary && !r->has_lost_work;
-    return run_judge_end(t, rc);
+    rc = run_judge_end(t, rc);
+    if (rc != TX_EROLLBACK)
+        *cause = (struct tx_cause){0};
+    if (!t->over || txn_is_final(t) || r->has_lost_work)
+        cause->is_temporary = 0;
+    if (open_txns_is_interrupted(&t->listed))
+        r->sequel = RUN_GIVE_UP;
+    return rc;
 }
 
 /* Frees an attempt's transaction. It also runs if an exception or a cancellation leaves the function. */
@@ -260,77 +288,104 @@ static void run_free(struct txn **t)
     thread_restore_cancel(cancel_state);
 }
 
-static int run_once(struct run *r, struct tx_client *client, char id[TXN_ID_SIZE], struct tx_error *e,
-                    bool *is_temporary)
+static int run_once(struct run *r, struct tx_client *client, struct tx_error *e)
 {
+    uint32_t grace_ms = r->deadline_ms != 0 ? LATE_WAIT_MS : GRACE_MS;
     uint64_t n_commits = n_thread_commits;
     struct txn *t __attribute__((cleanup(run_free))) = NULL;
-    int rc = txn_begin(client, &t, e);
+    int rc = txn_begin_by(client, r->deadline_ms, &t, e);
 
-    *id = '\0';
-    r->must_restart = false;
-    *is_temporary = cause_of_code(rc).is_temporary;
-    if (rc != TX_OK || expiry_start(&t->expiry, &client->expiry_timer, &t->listed, t->timeout_ms, e) != TX_OK)
+    r->report = (struct txn_report){.cause = cause_of_code(rc), .attempts = r->report.attempts};
+    r->sequel = RUN_RETRY;
+    if (rc == TX_OK)
+        rc = expiry_start(&t->expiry, &client->expiry_timer, &t->listed, txn_expires_ms(t), grace_ms, e);
+    if (rc != TX_OK)
         return TX_EROLLBACK;
     r->call++;
     t->run = r;
     nesting_enter(t);
     t->is_id_known |= r->returns_id;
-    rc = run_work(r, t, e, is_temporary);
-    strcpy(id, txn_id(t));
+    rc = run_work(r, t, e);
+    strcpy(r->report.id, txn_id(t));
     if (rc == TX_EROLLBACK && n_thread_commits != n_commits) {
         err_wrap(e, rc, "%sthe function has committed another transaction, which stays; only its own is undone",
-                 *is_temporary ? "not repeated, because " : "");
-        *is_temporary = false;
+                 r->report.cause.is_temporary ? "not repeated, because " : "");
+        r->report.cause.is_temporary = 0;
     }
     return rc;
 }
 
 /* The loop */
 
-/* Sleeps for a random time, so that the transactions of a conflict do not meet again. */
-static void run_pause(unsigned most_ms)
+/* Returns when the next attempt begins. The pause is random, so that the transactions of a conflict do not meet
+ * again. */
+static uint64_t run_plan_retry(unsigned most_ms)
 {
     unsigned random = 0;
-    uint64_t until_ms;
 
     if (getrandom(&random, sizeof random, GRND_NONBLOCK) < 0)
         random = (unsigned)clock_now_us();
-    until_ms = clock_now_ms() + most_ms - random % (most_ms / 2 + 1);
-    while (clock_now_ms() < until_ms)
-        (void)poll(NULL, 0, rpcs_poll_ms(until_ms));
+    return clock_now_ms() + most_ms - random % (most_ms / 2 + 1);
+}
+
+static bool run_is_too_late(const struct run *r, uint64_t at_ms)
+{
+    return r->deadline_ms != 0 && at_ms >= r->deadline_ms;
+}
+
+static int run_attempts(struct run *r, struct tx_client *client, unsigned attempts, struct tx_error *e)
+{
+    unsigned n_restarts = 0, pause_ms = FIRST_PAUSE_MS;
+    int rc;
+
+    r->report.attempts = 1;
+    while ((rc = run_once(r, client, e)) == TX_EROLLBACK && r->report.cause.is_temporary && attempts > 1 &&
+           r->sequel != RUN_GIVE_UP && !run_is_too_late(r, clock_now_ms())) {
+        uint64_t retry_ms = run_plan_retry(pause_ms);
+
+        if (r->sequel == RUN_RESTART && n_restarts++ < BRANCH_LIMIT)
+            continue;
+        if (r->report.attempts == attempts || run_is_too_late(r, retry_ms))
+            return err_wrap(e, rc, "after %u attempts", r->report.attempts);
+        while (clock_now_ms() < retry_ms)
+            (void)poll(NULL, 0, rpcs_poll_ms(retry_ms));
+        r->report.attempts++;
+        pause_ms = MIN(2 * pause_ms, MAX_PAUSE_MS);
+    }
+    return rc;
+}
+
+int txn_run_within(tx_client *client, txn_work *work, void *arg, unsigned attempts, unsigned limit_ms,
+                   struct txn_report *report, size_t size, struct tx_error *error)
+{
+    struct run r = {.work = work, .arg = arg, .returns_id = report != NULL};
+    struct tx_error e;
+    int rc;
+
+    if (report != NULL)
+        memset(report, 0, size);
+    if (client == NULL || work == NULL)
+        return err_set(error, TX_EINVAL, "txn_run() needs a client and a function");
+    if (client_check_process(client, error) != TX_OK)
+        return TX_EINVAL;
+    r.deadline_ms = limit_ms != 0 ? clock_now_ms() + limit_ms : 0;
+    r.cancel_state = thread_block_cancel();
+    rc = run_attempts(&r, client, attempts != 0 ? attempts : DEFAULT_ATTEMPTS, &e);
+    thread_restore_cancel(r.cancel_state);
+    if (report != NULL)
+        memcpy(report, &r.report, MIN(size, sizeof r.report));
+    return rc == TX_OK ? TX_OK : err_set(error, rc, "%s", e.msg);
 }
 
 int txn_run(tx_client *client, txn_work *work, void *arg, unsigned attempts, char id[TXN_ID_SIZE],
             struct tx_error *error)
 {
-    struct run r = {.work = work, .arg = arg, .returns_id = id != NULL};
-    unsigned attempt = 1, n_restarts = 0, pause_ms = FIRST_PAUSE_MS;
-    char unused[TXN_ID_SIZE];
-    struct tx_error e;
-    bool is_temporary;
-    int rc;
+    struct txn_report report;
+    int rc = txn_run_within(client, work, arg, attempts, 0, id != NULL ? &report : NULL, sizeof report, error);
 
-    id = id != NULL ? id : unused;
-    *id = '\0';
-    if (client == NULL || work == NULL)
-        return err_set(error, TX_EINVAL, "txn_run() needs a client and a function");
-    if (client_check_process(client, error) != TX_OK)
-        return TX_EINVAL;
-    attempts = attempts != 0 ? attempts : DEFAULT_ATTEMPTS;
-    r.cancel_state = thread_block_cancel();
-    while ((rc = run_once(&r, client, id, &e, &is_temporary)) == TX_EROLLBACK && is_temporary && attempts > 1) {
-        if (r.must_restart && n_restarts++ < BRANCH_LIMIT)
-            continue;
-        if (attempt++ == attempts) {
-            err_wrap(&e, rc, "after %u attempts", attempts);
-            break;
-        }
-        run_pause(pause_ms);
-        pause_ms = MIN(2 * pause_ms, MAX_PAUSE_MS);
-    }
-    thread_restore_cancel(r.cancel_state);
-    return rc == TX_OK ? TX_OK : err_set(error, rc, "%s", e.msg);
+    if (id != NULL)
+        strcpy(id, report.id);
+    return rc;
 }
 
 /* Leaving the transaction */

@@ -1,4 +1,4 @@
-/* run: txn_run() of libtx.h, and what the rest of the library reports to it. */
+/* run: txn_run() and txn_run_within() of libtx.h, and what the rest of the library reports to them. */
 #ifndef ASSENT_LIBTX_TXN_RUN_H
 #define ASSENT_LIBTX_TXN_RUN_H
 

@@ -116,9 +116,10 @@ static int disguise_private(int rc, struct txid *id)
     return rc;
 }
 
-int __wrap_session_begin(struct app_session *s, enum session_need need, struct txid *id, struct tx_error *e)
+int __wrap_session_begin(struct app_session *s, enum session_need need, uint64_t deadline_ms, struct txid *id,
+                         struct tx_error *e)
 {
-    return disguise_private(__real_session_begin(s, need, id, e), id);
+    return disguise_private(__real_session_begin(s, need, deadline_ms, id, e), id);
 }
 
 int __wrap_session_try_begin(struct app_session *s, enum session_need need, struct session_want *want,

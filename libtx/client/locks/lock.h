@@ -73,7 +73,7 @@ int lock_ask_undo(struct tx_client *client, const struct wire_lock *m, enum lock
                   struct tx_error *e);
 /* The same in steps, for LOCK_WITHDRAW after lock_ask_step() has failed. Stop at the first result that is not
  * RPC_PENDING. */
-void lock_withdraw_start(struct lock_ask *a);
+void lock_withdraw_start(struct lock_ask *a, uint64_t deadline_ms);
 int lock_withdraw_step(struct lock_ask *a, uint64_t *due_ms);
 /* Turns a result into one for the application: names the lock, and reports an ended session as a loss. */
 int lock_ask_result(int rc, const char *name, struct tx_error *e);

@@ -19,7 +19,7 @@ static int handle_take(struct tx_lock *lock, uint64_t until_ms, struct tx_error 
     struct wire_lock *m = &lock->granted;
     struct open_txns *open_txns = &lock->client->session.open_txns;
     struct open_txn_entry listed = {.open_txns = NULL};
-    int rc = session_begin(&lock->client->session, SESSION_REQUIRED, &m->id, e);
+    int rc = session_begin(&lock->client->session, SESSION_REQUIRED, 0, &m->id, e);
 
     if (rc != TX_OK)
         return rc;

@@ -14,7 +14,7 @@
 #include "libtx/shared/util/standard_fds.h"
 #include "libtx/shared/util/thread.h"
 
-enum { GRACE_MS = 1000, CUTOFF_LEAST_MS = 200 };
+enum { CUTOFF_LEAST_MS = 200 };
 
 struct expiry_target {
     struct expiry_target *next;
@@ -57,17 +57,14 @@ static void target_cancel(struct expiry_target *target)
 /* Cancels again after the cut, because a server does not notice it while a statement runs. */
 static void expiry_ring(struct expiry *x, uint64_t now)
 {
-    struct tx_error reason;
-
-    err_set(&reason, TX_EROLLBACK, EXPIRY_TEXT, (unsigned)x->timeout_ms);
-    open_txns_interrupt(x->listed, reason.msg);
+    open_txns_interrupt(x->listed, "rolled back: the transaction has exceeded its timeout or deadline");
     for (struct expiry_target *target = x->targets; target != NULL; target = target->next) {
         if (x->has_expired)
             (void)shutdown(target->socket, SHUT_RDWR);
         if (target->data != NULL)
             target_cancel(target);
     }
-    x->due_ms = x->has_expired ? UINT64_MAX : now + GRACE_MS;
+    x->due_ms = x->has_expired ? UINT64_MAX : now + x->grace_ms;
     x->has_expired = true;
 }
 
@@ -137,34 +134,33 @@ static void expiry_timer_wake_by(struct expiry_timer *timer, uint64_t due_ms)
 }
 
 /* The caller holds the mutex. */
-static void expiry_plan(struct expiry *x, uint32_t timeout_ms)
+static void expiry_plan(struct expiry *x, uint64_t due_ms)
 {
-    x->timeout_ms = timeout_ms;
-    x->due_ms = x->listed->begun_ms + timeout_ms;
+    x->due_ms = due_ms;
     expiry_timer_wake_by(x->timer, x->due_ms);
 }
 
-int expiry_start(struct expiry *x, struct expiry_timer *timer, struct open_txn_entry *listed,
-                 uint32_t timeout_ms, struct tx_error *e)
+int expiry_start(struct expiry *x, struct expiry_timer *timer, struct open_txn_entry *listed, uint64_t due_ms,
+                 uint32_t grace_ms, struct tx_error *e)
 {
     open_txns_allow_interrupt(listed);
     pthread_mutex_lock(&timer->mutex);
     if (expiry_timer_start(timer)) {
-        *x = (struct expiry){.timer = timer, .listed = listed};
+        *x = (struct expiry){.timer = timer, .listed = listed, .grace_ms = grace_ms};
         DL_APPEND(timer->entries, x);
-        expiry_plan(x, timeout_ms);
+        expiry_plan(x, due_ms);
     }
     pthread_mutex_unlock(&timer->mutex);
     return x->timer != NULL ? TX_OK : err_set(e, TX_ENOMEM, "cannot start a thread");
 }
 
-void expiry_set_timeout(struct expiry *x, uint32_t timeout_ms)
+void expiry_move(struct expiry *x, uint64_t due_ms)
 {
     if (x->timer == NULL)
         return;
     pthread_mutex_lock(&x->timer->mutex);
     if (!x->has_expired)
-        expiry_plan(x, timeout_ms);
+        expiry_plan(x, due_ms);
     pthread_mutex_unlock(&x->timer->mutex);
 }
 
@@ -205,7 +201,7 @@ void expiry_stop(struct expiry *x)
     DL_DELETE(x->timer->entries, x);
     pthread_mutex_unlock(&x->timer->mutex);
     x->timer = NULL;
-    until_ms = clock_now_ms() + GRACE_MS;
+    until_ms = clock_now_ms() + x->grace_ms;
     while (x->targets != NULL) {
         struct expiry_target *target = x->targets;
 

@@ -1,8 +1,8 @@
-/* expiry: enforces the timeout of a transaction of txn_run() while the application's function runs.
+/* expiry: enforces the timeout or deadline of a transaction of txn_run() while the application's function runs.
  *
- * At the timeout, a thread of the client makes the transaction a victim (open_txns.h), and cancels the
+ * At that time, a thread of the client makes the transaction a victim (open_txns.h), and cancels the
  * statements on its connections. The function then normally returns, and the connections stay usable. If it has
- * not returned a second later, the thread cuts them, so that the servers free the locks.
+ * not returned after a grace period, the thread cuts them, so that the servers free the locks.
  *
  * The same thread limits a driver's call that has no timeout of its own.
  */
@@ -10,10 +10,6 @@
 #define ASSENT_LIBTX_CLIENT_EXPIRY_H
 
 #include "libtx/client/session/open_txns.h"
-
-#define EXPIRY_TEXT                                                                                     \
-    "rolled back: the transaction has exceeded its timeout of %u ms; shorten it, or raise the timeout " \
-    "with txn_set_timeout()"
 
 /* How to stop the statement on one connection. */
 struct expiry_canceller {
@@ -30,7 +26,7 @@ struct expiry {
     struct expiry *prev, *next;
     struct open_txn_entry *listed;
     struct expiry_target *targets;
-    uint32_t timeout_ms;
+    uint32_t grace_ms;
     uint64_t due_ms; /* UINT64_MAX: the connections are cut */
     bool has_expired;
 };
@@ -61,16 +57,16 @@ void expiry_timer_release(struct expiry_timer *timer);
 /* The transaction's own thread calls the following functions. */
 
 /* The timer borrows `x` and `listed` until expiry_stop(). TX_ENOMEM. */
-int expiry_start(struct expiry *x, struct expiry_timer *timer, struct open_txn_entry *listed,
-                 uint32_t timeout_ms, struct tx_error *e);
+int expiry_start(struct expiry *x, struct expiry_timer *timer, struct open_txn_entry *listed, uint64_t due_ms,
+                 uint32_t grace_ms, struct tx_error *e);
 /* Does nothing if `x` is stopped or has expired. */
-void expiry_set_timeout(struct expiry *x, uint32_t timeout_ms);
+void expiry_move(struct expiry *x, uint64_t due_ms);
 /* Adds the connection with this socket. TX_ENOMEM. */
 int expiry_add(struct expiry *x, int socket, struct tx_error *e);
 /* Says how to cancel on the connection that was added last, and takes over `data`. If that is NULL, because
  * memory has run out, the connection can only be cut. */
 void expiry_set_canceller(struct expiry *x, const struct expiry_canceller *canceller, void *data);
-/* Waits up to a second for cancel requests, and then cuts the connections whose request is still under way. So
+/* Gives cancel requests the grace period, and then cuts the connections whose request is still under way. So
  * no request hits a later statement. A second call is harmless. */
 void expiry_stop(struct expiry *x);
 

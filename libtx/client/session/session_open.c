@@ -270,14 +270,20 @@ static int session_issue(struct app_session *s, struct session_want *want, struc
     return TX_OK;
 }
 
-int session_begin(struct app_session *s, enum session_need need, struct txid *id, struct tx_error *e)
+int session_begin(struct app_session *s, enum session_need need, uint64_t deadline_ms, struct txid *id,
+                  struct tx_error *e)
 {
+    uint64_t until_ms = deadline_ms != 0 ? deadline_ms : UINT64_MAX;
     struct session_want want = {.need = need};
     int cancel_state = thread_block_cancel(), rc;
 
     pthread_mutex_lock(&s->mutex);
-    while ((rc = session_issue(s, &want, id, e)) == SESSION_OPENING)
-        thread_wait_until(&s->changed, &s->mutex, want.due_ms);
+    while ((rc = session_issue(s, &want, id, e)) == SESSION_OPENING && clock_now_ms() < until_ms)
+        thread_wait_until(&s->changed, &s->mutex, MIN(want.due_ms, until_ms));
+    if (rc == SESSION_OPENING) {
+        session_unlist(s, &want);
+        rc = err_set(e, TX_ETIMEOUT, "no coordinator has answered before the deadline, see txadmin doctor");
+    }
     pthread_mutex_unlock(&s->mutex);
     thread_restore_cancel(cancel_state);
     return rc;

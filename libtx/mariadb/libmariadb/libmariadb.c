@@ -17,6 +17,7 @@
 #include "libtx/mariadb/libmariadb/status.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/thread.h"
+#include "libtx/txn/core/time_limit.h"
 #include "libtx/txn/requests/delegation.h"
 #include "libtx/txn/run.h"
 
@@ -89,7 +90,7 @@ static bool mariadb_refuse_after_error(struct txn_branch *b)
 
     snprintf(why, sizeof why, "a statement had failed: %s", l->branch.last_error);
     branch_refuse(b, why);
-    b->detail = cause_of_database("", mysql_errno(l->conn));
+    b->detail = cause_of_database(mysql_sqlstate(l->conn), mysql_errno(l->conn));
     return false;
 }
 
@@ -276,15 +277,21 @@ static bool mariadb_find_error(struct txn_branch *b, bool has_failed, struct tx_
 {
     struct mariadb_link *l = b->link;
     const struct mariadb_reply *r = &l->query.reply;
-    const char *text;
+    const char *text, *sqlstate;
     unsigned number;
 
     if ((!has_failed && l->branch.facts.allows_undo) || mariadb_is_closed(b))
         return false;
     number = mysql_errno(l->conn);
     text = mysql_error(l->conn);
+    sqlstate = number != 0 ? mysql_sqlstate(l->conn) : "";
     if (number == 0 && has_failed && (long long)l->conn->affected_rows < 0 && mariadb_can_send(b)) {
+        struct expiry_cutoff cutoff;
+
+        expiry_start_cutoff(&cutoff, &b->txn->client->expiry_timer, mysql_get_socket(l->conn),
+                            txn_expires_ms(b->txn));
         mariadb_query_run(&l->query, l->conn, NULL, "SHOW ERRORS LIMIT 1");
+        (void)expiry_end_cutoff(&cutoff);
         number = r->rows ? (unsigned)strtoul(r->column[1], NULL, 10) : r->error;
         text = r->rows ? r->column[2] : r->text;
     }
@@ -293,7 +300,7 @@ static bool mariadb_find_error(struct txn_branch *b, bool has_failed, struct tx_
         text = "the connection is lost";
     }
     err_set(e, TX_ESTATEMENT, "%u %s", number, text);
-    *cause = cause_of_database("", number);
+    *cause = cause_of_database(sqlstate, number);
     /* After a deadlock, all further statements get this error. */
     cause->is_temporary |= number == MARIADB_RMFAIL && strstr(text, "ROLLBACK ONLY") != NULL;
     return number != 0;

@@ -32,6 +32,7 @@
 #pragma weak mysql_real_connect_cont
 #pragma weak mysql_real_connect_start
 #pragma weak mysql_send_query
+#pragma weak mysql_sqlstate
 #pragma weak mysql_stmt_close
 #pragma weak mysql_stmt_error
 #pragma weak mysql_stmt_init

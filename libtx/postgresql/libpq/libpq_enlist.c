@@ -7,6 +7,7 @@
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/standard_fds.h"
 #include "libtx/shared/util/thread.h"
+#include "libtx/txn/core/time_limit.h"
 #include "libtx/txn/run.h"
 
 enum { PG_BEGIN_SIZE = GID_SIZE + 64 };
@@ -214,7 +215,7 @@ static int pg_enlist_in_run(struct txn *t, const char *resource, PGconn *conn, s
             return run_note_loss(t, looked_open, e);
         found = RUN_RECONNECTED;
         if ((rc = pg_check_enlisted(t, conn, &w, e)) == TX_OK &&
-            (rc = pg_reconnect(conn, t->begun_ms + t->timeout_ms, e)) == TX_OK &&
+            (rc = pg_reconnect(conn, txn_expires_ms(t), e)) == TX_OK &&
             (rc = pg_enlist(t, resource, conn, e)) != TX_OK && PQstatus(conn) == CONNECTION_BAD)
             rc = e->code = TX_EUNREACHABLE;
     }

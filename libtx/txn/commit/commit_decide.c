@@ -137,7 +137,7 @@ void commit_enter_explain(struct commit *c)
 
 static void commit_blame_agents(struct commit *c)
 {
-    char names[128] = "";
+    char names[128] = "", limit[LIMIT_TEXT_SIZE];
     size_t n = 0;
 
     for (size_t i = 0; i < c->txn->n_branches && n < sizeof names; i++) {
@@ -146,10 +146,10 @@ static void commit_blame_agents(struct commit *c)
         if (b->kind == BRANCH_REMOTE)
             n += (size_t)snprintf(names + n, sizeof names - n, "%s%s", n > 0 ? " or " : "", b->resource);
     }
+    commit_name_limit(c, PHASE_DECIDE, limit);
     err_set(&c->error, TX_EINDOUBT,
-            "the outcome of %s is not known yet, look it up by this id: no answer from the agent of %s within "
-            "%u ms, see the commit timeout",
-            c->txn->text, names, (unsigned)c->txn->client->commit_timeout_ms);
+            "the outcome of %s is not known yet, look it up by this id: no answer from the agent of %s %s",
+            c->txn->text, names, limit);
 }
 
 bool commit_step_explain(struct commit *c)

@@ -9,6 +9,7 @@
 #include "libtx/shared/util/invariant.h"
 #include "libtx/txn/core/conn.h"
 #include "libtx/txn/core/keep_place.h"
+#include "libtx/txn/core/time_limit.h"
 #include "libtx/txn/requests/identify.h"
 
 enum {
@@ -48,6 +49,24 @@ uint32_t commit_phase_timeout_ms(const struct commit *c, enum commit_phase phase
     }
 }
 
+void commit_start_clock(struct commit *c)
+{
+    uint64_t until_ms = clock_now_ms() + commit_phase_timeout_ms(c, c->phase);
+
+    c->deadline_ms = txn_limit_wait(c->txn, until_ms);
+}
+
+void commit_name_limit(const struct commit *c, enum commit_phase phase, char out[LIMIT_TEXT_SIZE])
+{
+    bool votes = phase == PHASE_VOTE || phase == PHASE_STAGE;
+
+    if (txn_is_past_deadline(c->txn))
+        snprintf(out, LIMIT_TEXT_SIZE, "before the deadline");
+    else
+        snprintf(out, LIMIT_TEXT_SIZE, "within %u ms, see the %s timeout",
+                 (unsigned)commit_phase_timeout_ms(c, phase), votes ? "transaction" : "commit");
+}
+
 static void (*commit_observer)(enum commit_phase phase);
 
 void commit_observe(void (*observer)(enum commit_phase phase))
@@ -70,7 +89,7 @@ static void commit_enter(struct commit *c, enum commit_phase phase)
     if (phase != PHASE_DECIDE)
         rpcs_expect_no_decision(c->txn->client->rpcs, c->txn->waiter);
     c->phase = phase;
-    c->deadline_ms = clock_now_ms() + commit_phase_timeout_ms(c, phase);
+    commit_start_clock(c);
     c->is_entering = true;
 }
 

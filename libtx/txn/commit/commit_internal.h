@@ -15,6 +15,11 @@ bool commit_was_requested(const struct commit *c);
 bool commit_is_committed(const struct commit *c);
 /* Returns the time limit of a phase. */
 uint32_t commit_phase_timeout_ms(const struct commit *c, enum commit_phase phase);
+/* Starts the time limit of the present phase. It ends early at the transaction's deadline (time_limit.h). */
+void commit_start_clock(struct commit *c);
+/* Writes which limit has ended a phase, as the end of a sentence such as "no answer within 500 ms, see …". */
+enum { LIMIT_TEXT_SIZE = 64 };
+void commit_name_limit(const struct commit *c, enum commit_phase phase, char out[LIMIT_TEXT_SIZE]);
 
 struct txn_branch *commit_get_branch(const struct commit *c, size_t i);
 size_t commit_count(const struct commit *c, enum branch_kind kind, enum branch_state state);

@@ -9,6 +9,7 @@
 #include "libtx/txn/commit/parallel_commit.h"
 #include "libtx/txn/commit/service_vote.h"
 #include "libtx/txn/commit/vote_rules.h"
+#include "libtx/txn/core/time_limit.h"
 #include "libtx/txn/requests/identify.h"
 #include "libtx/txn/requests/refusals.h"
 
@@ -18,8 +19,10 @@ enum { SLOW_MS = 100 }; /* in a faster service, PHASE_CALLER is not worth its ro
 
 static void commit_ask_identity(struct commit *c)
 {
+    uint64_t deadline_ms = txn_limit_wait(c->txn, clock_now_ms() + IDENTIFY_WAIT_MS);
+
     c->identifying->is_identified = true;
-    (void)identify_start(&c->rpc, c->txn->client, c->txn->waiter, c->identifying->resource);
+    (void)identify_start(&c->rpc, c->txn->client, c->txn->waiter, c->identifying->resource, deadline_ms);
 }
 
 /* Returns false while the request of commit_ask_identity() is open. */
@@ -96,11 +99,13 @@ static void commit_after_check(struct commit *c)
 
 void commit_begin(struct commit *c)
 {
-    if (c->commits && c->txn->failure.code == TX_OK && (c->identifying = identify_find_due(c->txn)) != NULL) {
+    bool may_commit = c->commits && c->txn->failure.code == TX_OK && !txn_is_past_deadline(c->txn);
+
+    if (may_commit && (c->identifying = identify_find_due(c->txn)) != NULL) {
         commit_advance(c, EVENT_IDENTITY_DUE);
         return;
     }
-    if (c->commits && c->txn->failure.code == TX_OK && commit_is_slow_service(c->txn)) {
+    if (may_commit && commit_is_slow_service(c->txn)) {
         commit_advance(c, EVENT_SLOW_SERVICE);
         return;
     }
@@ -150,16 +155,16 @@ static void commit_refuse_for_outage(struct commit *c, const char *what)
 static bool commit_ready(struct commit *c)
 {
     struct txn *t = c->txn;
-    uint64_t age_ms = clock_now_ms() - t->begun_ms, timeout_ms = t->timeout_ms;
 
-    if (age_ms > timeout_ms)
-        c->code = err_set(&c->error, TX_EROLLBACK,
-                          "rolled back: the transaction is %llu ms old, and its timeout is %u ms; shorten it, "
-                          "or raise the timeout",
-                          (unsigned long long)age_ms, (unsigned)timeout_ms);
-    if (t->join != NULL && clock_now_ms() > t->join->until_ms)
-        commit_fail(c, TX_EROLLBACK,
-                    "rolled back: the caller's transaction has timed out; shorten it, or raise its timeout");
+    if (txn_is_expired(t)) {
+        c->cause = txn_explain_expiry(t, "", &c->error);
+        c->code = TX_EROLLBACK;
+    } else if (t->join != NULL && clock_now_ms() > t->join->until_ms) {
+        const char *outage = tx_explain_timeout(t->client, (unsigned)(clock_now_ms() - t->begun_ms));
+
+        c->code = err_set(&c->error, TX_EROLLBACK, "rolled back: the caller's transaction has timed out; %s",
+                          outage != NULL ? outage : "shorten it, or raise its timeout");
+    }
     if (t->unenlisted.error.code != TX_OK && txn_find_branch(t, t->unenlisted.resource) == NULL)
         txn_fail_with(t, &t->unenlisted.error, t->unenlisted.cause);
     if (t->failure.code != TX_OK)

@@ -52,17 +52,18 @@ void txn_note_begun(struct txn *t, const struct txid *id)
     pthread_mutex_unlock(&client->mutex);
 }
 
-int txn_begin(tx_client *client, txn **out, struct tx_error *error)
+int txn_begin_by(struct tx_client *client, uint64_t deadline_ms, struct txn **out, struct tx_error *e)
 {
     struct tx_error warning;
     struct txn *t;
-    int rc = nesting_check(error);
+    int rc = nesting_check(e);
 
     if (rc == TX_OK)
-        rc = txn_new(client, &t, error);
+        rc = txn_new(client, &t, e);
     if (rc != TX_OK)
         return rc;
-    rc = session_begin(&client->session, SESSION_OPTIONAL, &t->local_id, error);
+    t->deadline_ms = deadline_ms;
+    rc = session_begin(&client->session, SESSION_OPTIONAL, deadline_ms, &t->local_id, e);
     if (rc != TX_OK) {
         free(t);
         return rc;
@@ -72,6 +73,11 @@ int txn_begin(tx_client *client, txn **out, struct tx_error *error)
     txn_note_begun(t, &t->local_id);
     *out = t;
     return TX_OK;
+}
+
+int txn_begin(tx_client *client, txn **out, struct tx_error *error)
+{
+    return txn_begin_by(client, 0, out, error);
 }
 
 int txn_check_idle(const struct txn *t, struct tx_error *e)
@@ -143,22 +149,6 @@ int txn_set_name(txn *t, const char *name)
         return TX_EINVAL;
     open_txns_set_name(&t->listed, name != NULL ? name : "");
     return name != NULL && strlen(name) > NAME_LIMIT ? TX_ETOOBIG : TX_OK;
-}
-
-/* Agents and services get the timeout with a branch or a call, and would not learn of a change. */
-int txn_set_timeout(txn *t, unsigned timeout_ms)
-{
-    bool is_unused;
-
-    if (t == NULL || client_check_process(t->client, NULL) != TX_OK || t->over)
-        return TX_EINVAL;
-    pthread_mutex_lock(&t->client->mutex);
-    is_unused = t->n_branches == 0 && t->lock_requests == 0 && t->calls.n == 0;
-    if (is_unused)
-        t->timeout_ms = timeout_ms != 0 ? timeout_ms : t->client->transaction_timeout_ms;
-    pthread_mutex_unlock(&t->client->mutex);
-    expiry_set_timeout(&t->expiry, t->timeout_ms);
-    return is_unused ? TX_OK : TX_EINVAL;
 }
 
 /* Branches, and the error that marks the transaction rollback-only */
@@ -344,11 +334,9 @@ void txn_note_failed_call(struct txn *t, int code)
     txn_note_cause(t, code == t->failure.code ? t->failure_cause : txn_cause_of_code(t, code));
 }
 
-/* Returns whether a retry is wrong whatever the latest error was. */
-static bool txn_is_final(const struct txn *t)
+bool txn_is_final(const struct txn *t)
 {
-    if (t->may_be_committed || t->calls.has_voteless || txn_is_retry_forbidden(t) ||
-        open_txns_is_final_victim(&t->listed))
+    if (t->may_be_committed || t->calls.has_voteless || txn_is_retry_forbidden(t))
         return true;
     for (size_t i = 0; i < t->n_branches; i++) {
         if (t->branches[i]->was_ended)
@@ -362,7 +350,7 @@ void txn_cause(const txn *t, struct tx_cause *cause, size_t size)
     int bare_code = t->bare_code;
     struct tx_cause known = bare_code != TX_OK ? cause_of_code(bare_code) : t->cause;
 
-    known.is_temporary = known.is_temporary && !txn_is_final(t);
+    known.is_temporary = known.is_temporary && !txn_is_final(t) && !open_txns_is_final_victim(&t->listed);
     memset(cause, 0, size);
     memcpy(cause, &known, MIN(size, sizeof known));
 }
@@ -396,22 +384,27 @@ static bool txn_may_enlist_again(const struct txn *t, const char *resource)
 int txn_end_enlist(struct txn *t, const char *resource, bool is_lost, int rc, struct tx_error *e,
                    struct tx_error *out)
 {
+    struct tx_cause cause = {0};
+
     if (rc == TX_OK) {
         if (strcmp(t->unenlisted.resource, resource) == 0)
             t->unenlisted.error.code = TX_OK;
         return TX_OK;
     }
     err_wrap(e, rc, "enlist %.63s", resource != NULL ? resource : "NULL");
+    if (is_lost && resource != NULL)
+        cause = cause_blame(cause_of_code(TX_EUNREACHABLE), resource);
     if (rc == TX_EINVAL && txn_may_enlist_again(t, resource)) {
         strcpy(t->unenlisted.resource, resource);
         t->unenlisted.error = *e;
-        t->unenlisted.cause =
-            is_lost ? cause_blame(cause_of_code(TX_EUNREACHABLE), resource) : cause_of_code(rc);
+        t->unenlisted.cause = cause;
         err_set(out, txn_note_code(t, rc), "%s", e->msg);
     } else {
+        if (is_lost && rc != TX_EINVAL)
+            txn_fail_with(t, e, cause);
         (void)txn_end_call(t, rc, e, out);
     }
-    if (rc == TX_EINVAL && is_lost && resource != NULL)
-        txn_note_cause(t, cause_blame(cause_of_code(TX_EUNREACHABLE), resource));
+    if (rc == TX_EINVAL && is_lost)
+        txn_note_cause(t, cause);
     return rc;
 }

@@ -57,9 +57,10 @@ struct txn {
     atomic_bool needs_session;
     bool is_impatient; /* it was interrupted or its steps were stopped, so it does not wait for that session */
     uint64_t begun_ms;
-    uint32_t timeout_ms;                     /* the client's, or that of txn_set_timeout() */
-    struct waiter *waiter;                   /* lets the thread sleep; set only during commit or rollback */
-    struct steps *steps;                     /* see step.h; NULL: the step-wise interface was not used */
+    uint32_t timeout_ms;   /* the client's, or that of txn_set_timeout() */
+    uint64_t deadline_ms;  /* when txn_run_within() must return, see time_limit.h; 0: there is no deadline */
+    struct waiter *waiter; /* lets the thread sleep; set only during commit or rollback */
+    struct steps *steps;   /* see step.h; NULL: the step-wise interface was not used */
     const struct operation *operation;       /* the step-wise operation in progress, or NULL */
     struct last_statements *last_statements; /* see last_statements.h; NULL: none */
     struct open_txn_entry listed;
@@ -88,6 +89,8 @@ struct txn {
 
 /* Allocates a transaction without an id. TX_EINVAL, TX_ENOMEM. */
 int txn_new(struct tx_client *client, struct txn **out, struct tx_error *e);
+/* Like txn_begin(), for a transaction with this deadline, or 0. TX_ETIMEOUT: the deadline has come first. */
+int txn_begin_by(struct tx_client *client, uint64_t deadline_ms, struct txn **out, struct tx_error *e);
 /* Begins the transaction under `id`. t->local_id must be set. */
 void txn_note_begun(struct txn *t, const struct txid *id);
 /* Returns whether the transaction must do without the group: it has begun without a session, or its client is
@@ -144,6 +147,8 @@ int txn_note_code(const struct txn *t, int code);
 int txn_check_failure(const struct txn *t, struct tx_error *e);
 /* Returns whether that error is TX_EHEURISTIC or TX_EHAZARD, which no rollback undoes. */
 bool txn_is_damaged(const struct txn *t);
+/* Returns whether a retry is wrong whatever the latest error was, because it could repeat some work. */
+bool txn_is_final(const struct txn *t);
 /* Ends every public call that adds a branch or a statement, so that a program that overlooks an error cannot
  * commit the rest. If `rc` is an error, `e` describes it and is copied to `out`, which may be NULL. Every error
  * marks an open transaction rollback-only. Returns `rc`. */

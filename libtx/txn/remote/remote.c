@@ -20,6 +20,7 @@
 #include "libtx/shared/db/mariadb_statement.h"
 #include "libtx/shared/protocol/txid.h"
 #include "libtx/shared/util/err.h"
+#include "libtx/txn/core/time_limit.h"
 
 enum { REMOTE_STATUS_MS = 200 }; /* pause between two requests for the outcome */
 
@@ -412,10 +413,14 @@ static bool abort_step(struct txn_branch *b, struct waiter *w)
     const struct wire_message m = {
         .type = WIRE_FINISH, .finish = {FINISH_ROLLBACK, b->txn->id, b->number, b->resource, b->evidence}};
     struct remote_link *l = b->link;
+    uint64_t until_ms = remote_rollback_deadline_ms(l);
     const struct wire_message *reply;
-    int rc =
-        rpc_try(&l->rpc, b->txn->client->rpcs, w, &m, l->agent, remote_rollback_deadline_ms(l), &reply, NULL);
+    int rc;
 
+    /* Overrun the deadline for a suspect statement, because giving up early would report a needless hazard. */
+    if (!l->is_suspect)
+        until_ms = txn_limit_wait(b->txn, until_ms);
+    rc = rpc_try(&l->rpc, b->txn->client->rpcs, w, &m, l->agent, until_ms, &reply, NULL);
     if (rc == RPC_PENDING)
         return false;
     b->early_vote = NULL;

@@ -22,7 +22,8 @@ enum { IDENTIFY_WAIT_MS = 1000 }; /* how long the client waits for an answer */
 struct txn_branch *identify_find_due(const struct txn *t);
 /* Asks which database the resource's agent serves. If this returns true, call identify_take() when the RPC is
  * over. */
-bool identify_start(struct rpc *rpc, struct tx_client *client, struct waiter *w, const char *resource);
+bool identify_start(struct rpc *rpc, struct tx_client *client, struct waiter *w, const char *resource,
+                    uint64_t deadline_ms);
 /* Caches the answer, updates `served`, and ends the RPC. Returns whether the resource is drained. */
 bool identify_take(struct rpc *rpc, struct tx_client *client, const char *resource,
                    struct served_database *served);

@@ -2,6 +2,8 @@
  * libtx_lock.h. */
 #include "libtx/txn/requests/locking.h"
 
+#include "libtx/txn/core/time_limit.h"
+
 #include <sys/param.h>
 
 static int locking_check(struct txn *t, struct tx_error *e)
@@ -61,7 +63,7 @@ void locking_start(struct locking *l, struct waiter *w, uint64_t thread)
                                .waiter = w,
                                .request = &l->request,
                                .listed = &t->listed,
-                               .until_ms = MIN(until_ms, t->begun_ms + t->timeout_ms)};
+                               .until_ms = MIN(until_ms, txn_expires_ms(t))};
     lock_ask_start(&l->ask);
 }
 
@@ -75,7 +77,7 @@ static void locking_answered(struct locking *l, int rc)
     (void)lock_ask_result(rc, r->name, &l->error);
     l->state = may_be_queued ? LOCKING_WITHDRAWING : LOCKING_OVER;
     if (may_be_queued)
-        lock_withdraw_start(&l->ask);
+        lock_withdraw_start(&l->ask, txn_limit_wait(l->txn, clock_now_ms() + LOCK_UNDO_MS));
 }
 
 bool locking_step(struct locking *l, uint64_t *due_ms)

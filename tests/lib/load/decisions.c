@@ -80,7 +80,7 @@ static int ask(struct worker *w, struct slot *s, struct tx_error *e)
          .evidence = "xid=1234568 sys=7580123456789054321 tli=1 lsn=2/2AF4C80"}};
     struct app_session *session = &w->client->session;
     struct wire_message m = {.type = WIRE_DECIDE};
-    int rc = session_begin(session, SESSION_REQUIRED, &s->id, e);
+    int rc = session_begin(session, SESSION_REQUIRED, 0, &s->id, e);
 
     if (rc != TX_OK)
         return rc;

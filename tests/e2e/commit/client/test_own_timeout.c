@@ -98,7 +98,7 @@ TEST(test_shorter_timeout_counts_from_the_begin)
     world_sleep_ms(2 * SHORT_MS);
     assert_int_equal(txn_set_timeout(t, SHORT_MS), TX_OK);
     write_direct(t);
-    assert_commit(t, TX_EROLLBACK, "its timeout is 100 ms");
+    assert_commit(t, TX_EROLLBACK, "its timeout of 100 ms");
 }
 
 TEST(test_zero_selects_the_clients_timeout)
@@ -121,7 +121,7 @@ TEST(test_longer_timeout_keeps_branches_and_locks)
     assert_ok(write_remote(t));
     world_sleep_ms(CLIENT_MS + 2000);
     assert_commit(t, TX_OK, "");
-    assert_result(txn_commit(other, TXN_COMPLETED, &e), TX_EROLLBACK, "its timeout is 4000 ms");
+    assert_result(txn_commit(other, TXN_COMPLETED, &e), TX_EROLLBACK, "its timeout of 4000 ms");
     txn_free(other);
 }
 
