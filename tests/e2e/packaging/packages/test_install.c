@@ -212,6 +212,50 @@ static void assert_runs(const char *program, const char *says)
         root, root, program, root, root, says, root));
 }
 
+/* Builds `example` in a CMake project that ends with these lines. Returns CMake's exit status. */
+static int build_with_cmake(const char *prefix, const char *example, const char *lines)
+{
+    const char *sanitizer = strcmp(variant, "asan") == 0 ? "-fsanitize=address,undefined" : "";
+    char *status =
+        shell("cd %s && rm -rf project && mkdir project && cd project && cp %s/%s main.c && "
+              "{ echo 'cmake_minimum_required(VERSION 3.25)'; %s; } >CMakeLists.txt && "
+              "{ CFLAGS='%s' cmake -B . -DCMAKE_PREFIX_PATH='%s/%s' && cmake --build .; } >&2; echo $?",
+              root, source, example, lines, sanitizer, root, prefix);
+    int code = atoi(status);
+
+    free(status);
+    return code;
+}
+
+#define PROJECT(arguments, target)                                                   \
+    "printf '%s\\n' 'project(app C)' 'find_package(Assent " arguments " REQUIRED)' " \
+    "'add_executable(app main.c)' 'target_link_libraries(app Assent::" target ")'"
+
+/* The guide's project runs without its first line, because Debian's older CMake must find the package too. */
+TEST(test_cmake_finds_the_package)
+{
+    const char *without_libpq = "tests/e2e/packaging/packages/remote_commit.c";
+    char guide[2 * WORLD_PATH_SIZE];
+
+    snprintf(guide, sizeof guide, "sed -n '/^```cmake/,/^```$/p' %s/docs/guide/c.md | sed '1,2d; $d'", source);
+    assert_int_equal(build_with_cmake("own", "examples/transfer.c", guide), 0);
+    assert_runs("project/bank", "connection to server");
+    assert_int_equal(build_with_cmake("own", without_libpq, PROJECT("COMPONENTS libtx-core", "libtx-core")), 0);
+    free(shell("! ldd %s/project/app | grep libpq", root));
+    assert_int_not_equal(build_with_cmake("own", without_libpq, PROJECT("99", "libtx")), 0);
+    assert_int_not_equal(build_with_cmake("own", without_libpq, PROJECT("COMPONENTS other", "libtx")), 0);
+}
+
+TEST(test_cmake_finds_a_moved_package_in_debians_layout)
+{
+    free(shell("cd %s && cp -a own 'moved away' && cd 'moved away/lib' && arch=$(cc -print-multiarch) && "
+               "mkdir -p \"./$arch\" && { [ -z \"$arch\" ] || mv libtx* cmake \"$arch\"; }",
+               root));
+    assert_int_equal(
+        build_with_cmake("moved away", "examples/transfer.c", PROJECT(TX_VERSION " EXACT", "libtx")), 0);
+    free(shell("ldd %s/project/app | grep 'moved away'", root));
+}
+
 /* A program that uses only PostgreSQL needs libmariadb neither to link nor to run. */
 TEST(test_without_libmariadb)
 {
