@@ -243,7 +243,7 @@ DELIMITER ;
 
 SELECT IF(@assent_had_witness, CONCAT('Setup left the table assent.witness as it was: ', @assent_witness_problem),
           CONCAT('Setup went on without the table assent.witness: ', @assent_witness_problem, '. So this server cannot ',
-                 'notice an old image of the coordinators; see operations/restored-machines.md')) AS note
+                 'notice an old image of the coordinators; see "The witness count" in operations/recover.md')) AS note
 FROM DUAL
 WHERE @assent_witness_problem IS NOT NULL;
 

@@ -125,7 +125,7 @@ SELECT format('DO %L', format($$
         %s
     EXCEPTION WHEN OTHERS THEN
         RAISE WARNING 'keepalive=on has no effect on %%: %%', %L, SQLERRM
-            USING HINT = 'The open branches of a lost agent keep their locks; see operations/lost-machines.md.';
+            USING HINT = 'The open branches of a lost agent keep their locks; see "Keepalive" in operations/resources.md.';
     END$$,
     bool_or(rolsuper OR rolname = session_user
             OR rolname IN (SELECT trim(a) FROM unnest(string_to_array(:'applications', ',')) AS a)),
@@ -421,7 +421,7 @@ SELECT 'Note: ' || CASE
        END || CASE
            WHEN NOT is_hidden AND seconds <= 20 THEN '. Busy rows also need'
            ELSE '. Set tcp_keepalives_idle = 2, tcp_keepalives_interval = 1, tcp_keepalives_count = 3 and'
-       END || ' the kernel''s net.ipv4.tcp_retries2 = 5; operations/lost-machines.md has the price'
+       END || ' the kernel''s net.ipv4.tcp_retries2 = 5; "Keepalive" in operations/resources.md has the price'
 FROM (SELECT bool_or(source IN ('user', 'database user', 'client', 'session')) AS is_hidden,
              max(n) FILTER (WHERE name ~ 'idle')
                  + max(n) FILTER (WHERE name ~ 'interval') * max(n) FILTER (WHERE name ~ 'count') AS seconds

@@ -265,7 +265,8 @@ static void check_lineage(const struct leader_resource *r, cJSON *findings)
         remedy, sizeof remedy,
         "%sstop the applications. If the wrong server answers, switch to the one that has these commits, "
         "and accept that if this error stays. To keep this one, run txadmin resolve --all until nothing is "
-        "left, list the lost transactions with %s, run txadmin resource accept %s, and redo them",
+        "left, list the lost transactions with %s, run txadmin resource accept %s, and redo them. See "
+        "operations/restored-database.md in the manual",
         kind_get(r->kind)->is_embedded ? OWN_COMMIT_ADVICE : "", admin_name_listing(r->name, r->kind, listing),
         r->name);
     finding_add(findings, "error", "server", remedy,

@@ -7,7 +7,7 @@
 
 #include "coordinator/admin/finding.h"
 
-#define MANUAL "\"The daily backup\" in operations/backup.md in the manual"
+#define MANUAL "\"The daily backup\" in operations/recover.md in the manual"
 #define UNCONFIRMED "none until the restore is confirmed" /* the longest description */
 
 static const char *describe(const struct group_backup *backup, const struct ledger *l, char *out, size_t size)

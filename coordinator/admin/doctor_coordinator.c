@@ -219,7 +219,7 @@ static void check_transactions(struct admin_request *rq, cJSON *findings)
         finding_add(
             findings, "error", "unknown sessions",
             "see txadmin transactions --in-doubt. If the coordinators were started from an image, see "
-            "\"Start from an image of a machine\" in operations/backup.md in the manual. Otherwise find "
+            "\"Start from an image of a machine\" in operations/recover.md in the manual. Otherwise find "
             "out who prepared them, and run txadmin resolve",
             "prepared transactions of sessions that this log never issued: %" PRIu64, s.n_foreign);
     if (s.n_returned > 0)
@@ -304,7 +304,7 @@ static void check_silence_timeout(const struct admin_request *rq, cJSON *finding
     if (!rq->with->has_silence_timeout)
         finding_add(findings, "ok", "silence_timeout", NULL,
                     "off: a dead program's rows stay locked until its session expires. To free them sooner, "
-                    "see \"Silent programs\" in operations/daemons.md in the manual");
+                    "see \"Silent programs\" in reference/configuration.md in the manual");
 }
 
 static void check_limits(struct admin_request *rq, cJSON *findings)

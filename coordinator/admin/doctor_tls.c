@@ -13,7 +13,7 @@ enum { EXPIRY_WARNING_S = 30 * 86400 /* the alert AssentCertificateExpiring has 
 
 #define RENEW_REMEDY                                                                              \
     "replace its files tls_cert and tls_key; it needs no restart. See \"Renew certificates\" in " \
-    "operations/tls.md in the manual"
+    "operations/keys.md in the manual"
 
 static void check_certificate(const struct admin_request *rq, const char *daemon, const struct group_tls *tls,
                               cJSON *findings)

@@ -6,14 +6,14 @@
 #include <string.h>
 #include <sys/param.h>
 
-#define REPLACE_REMEDY                                                                                      \
-    "move the copy's data directory away. Then follow \"Replace a dead node\" in operations/replace.md in " \
+#define REPLACE_REMEDY                                                           \
+    "move the copy's data directory away. Then follow operations/recover.md in " \
     "the manual"
 #define TWIN_REMEDY \
     "move the copy's data directory away, and keep its daemon stopped; the original node is healthy"
-#define RESTORE_REMEDY                                                                                       \
-    "move each copy's data directory away. If no majority can return with current data, follow \"Restore\" " \
-    "in operations/backup.md in the manual, and salvage this node's log"
+#define RESTORE_REMEDY                                                                           \
+    "move each copy's data directory away. If no majority can return with current data, follow " \
+    "operations/recover.md in the manual, with this node as the survivor"
 
 static bool describe_self(const struct admin_request *rq, struct admin_old_copies *out)
 {

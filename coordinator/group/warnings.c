@@ -87,7 +87,7 @@ const char *group_remedy(const struct group *g)
                ? "this node has a new address. If the others have one, too, they can't find each other: start "
                  "them at their old addresses again, and move one at a time"
                : "bring a majority of the group's nodes up, and look at their logs. If their data is lost for "
-                 "good, see operations/lost-majority.md in the manual";
+                 "good, see operations/recover.md in the manual";
 }
 
 static void warn_of_move(struct group *g)

@@ -20,8 +20,8 @@ static void explain_behind(const struct replog *r, struct tx_error *e)
 {
     err_set(e, TX_EREFUSED,
             "this data directory is an old copy: it lacks entry %" PRIu64 ", which node %llu once had. Move it "
-            "away. Then replace this node, unless the original runs. If most nodes are copies, follow Restore "
-            "in operations/backup.md",
+            "away. Then replace this node, unless the original runs. If most nodes are copies, follow "
+            "operations/recover.md",
             watermarks_find(r, r->raft.id).index, r->raft.id);
 }
 

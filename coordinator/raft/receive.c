@@ -337,8 +337,11 @@ static bool receive_decoded(struct replog *r, struct replog_message *m)
     }
     if (m->to != r->raft.id || m->from == r->raft.id) {
         if (replog_may_warn(r, m->from))
-            log_line(LOG_WARN, "message_misdirected", "node=%" PRIu64 " address=%s to=%" PRIu64, m->from,
-                     m->address, m->to);
+            log_line(LOG_WARN, "message_misdirected",
+                     "node=%" PRIu64 " address=%s to=%" PRIu64
+                     " text=\"check node_id and the peer addresses; if a host name has moved and this lasts, "
+                     "restart the sender\"",
+                     m->from, m->address, m->to);
         return false;
     }
     if (m->type != REPLOG_MESSAGE_OTHER_LOG && is_possible(r, m) && admit(r, m)) {

@@ -1,4 +1,4 @@
-# Restores a group that has lost a majority of its machines. See docs/operations/lost-majority.md.
+# Restores a group that has lost a majority of its machines. See docs/operations/recover.md.
 #
 #     ansible-playbook restore.yml -e assent_lost=m1,m2
 #

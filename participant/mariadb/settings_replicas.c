@@ -38,6 +38,8 @@ const struct rm_mariadb_risk *rm_mariadb_replicas_judge(const struct mariadb_dia
     static const struct rm_mariadb_risk asynchronous = {
         "replication is not semi-synchronous, so a failover can lose branches",
         "make it so (operations/mysql-and-mariadb.md)" OR_DECLARE};
+    /* This log keeps prepared branches through a crash, but does not replicate XA PREPARE. See MariaDB's
+     * manual, "InnoDB-based binary log", "XA transaction replication". */
     static const struct rm_mariadb_risk innodb_binlog = {
         "with binlog_storage_engine = innodb, a failover loses the prepared branches",
         "remove that option and restart the server" OR_DECLARE};

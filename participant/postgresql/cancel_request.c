@@ -27,8 +27,10 @@ static unsigned n_shared_threads;
 static void request_end(struct pg_cancel_request *r, const char *error)
 {
     if (error != NULL)
-        log_line(LOG_WARN, "cancel_dropped", "resource=%s pid=%llu error=\"%s\"", r->rm->pool.options.name,
-                 (unsigned long long)r->pid, error);
+        log_line(LOG_WARN, "cancel_dropped",
+                 "resource=%s pid=%llu error=\"%s\" text=\"if the session still runs the statement, end it "
+                 "with pg_terminate_backend()\"",
+                 r->rm->pool.options.name, (unsigned long long)r->pid, error);
     DL_DELETE(r->rm->cancel_requests, r);
     r->rm->pool.open_handles--;
     PQfreeCancel(r->cancel);

@@ -78,8 +78,11 @@ void rm_cancel_note_close(const struct rm_conn *c)
         k->closed_ms = rm_pool_now(k->pool);
         if (k->is_over)
             continue;
-        log_line(LOG_WARN, "cancel_dropped", "resource=%s pid=%" PRIu64 " error=\"%s\"", k->pool->options.name,
-                 k->session, k->error[0] != '\0' ? k->error : "the server has not confirmed the cancel");
+        log_line(LOG_WARN, "cancel_dropped",
+                 "resource=%s pid=%" PRIu64
+                 " error=\"%s\" text=\"if the session still runs the statement, end it in the database\"",
+                 k->pool->options.name, k->session,
+                 k->error[0] != '\0' ? k->error : "the server has not confirmed the cancel");
         k->is_over = k->closed_ms < k->certain_ms;
     }
 }

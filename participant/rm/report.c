@@ -155,7 +155,8 @@ void rm_report_keepalive(cJSON *answer, const struct rm_keepalive *k)
                  "unknown, because it depends on the server's kernel. By default, a "
                  "lost machine's rows stay locked for up to two hours");
     snprintf(remedy, sizeof remedy,
-             "check that %s, and its machine net.ipv4.tcp_retries2 = 5. See operations/lost-machines.md for "
+             "check that %s, and its machine net.ipv4.tcp_retries2 = 5. See \"Keepalive\" in "
+             "operations/resources.md for "
              "the price",
              k->recipe);
     rm_report_note(answer, "keepalive", text, remedy);
@@ -172,7 +173,7 @@ void rm_report_orphans(cJSON *answer, const char *gids, const char *by_hand)
     snprintf(text, sizeof text, "prepared by another coordinator group: %s", gids);
     snprintf(remedy, sizeof remedy,
              "this group does not finish them. If the coordinator's data directory was lost, see "
-             "operations/backup.md. If that group is gone for good, see %s",
+             "operations/recover.md. If that group is gone for good, see %s",
              by_hand);
     rm_report_finding(answer, "warning", "orphans", text, remedy);
 }

@@ -176,7 +176,7 @@ static const struct command commands[] = {
      "The exit status is 3 if there are errors, and 0 if there are only warnings."},
     {"backup", "FILE", 1, 1, "previous salvage ", "save the group's state to a file", cmd_backup,
      "If a majority of the nodes lose their data, txadmin restore rebuilds the group. Decisions made\n"
-     "after the backup are missing then, so read the manual's operations/lost-majority.md first.\n"
+     "after the backup are missing then, so read the manual's operations/recover.md first.\n"
      "It needs a leader, and refuses to replace a newer backup or one of another group.\n"
      "If FILE is -, the backup goes to standard output. It is complete only if the exit status is 0."},
     {"restore", "[BACKUP...]", 0, OPERAND_LIMIT - 1, "lost folder dry-run finish yes directory ",
@@ -186,7 +186,7 @@ static const struct command commands[] = {
      "It needs --lost, with which you confirm that those machines stay off for good. The other runs join.\n"
      "With --yes you confirm that lost machines that are up have no data, and no other backups.\n"
      "It restarts no agent, deletes no data, never restores twice, and goes on if you repeat it.\n"
-     "The exit status is 3 if it leaves something to you. See the manual's operations/lost-majority.md.\n"
+     "The exit status is 3 if it leaves something to you. See the manual's operations/recover.md.\n"
      "\n"
      "sudo txadmin restore --lost m1,m2        # on the survivor m3\n"
      "sudo txadmin restore --folder saved      # on the blank m1, with its folder; likewise m2\n"

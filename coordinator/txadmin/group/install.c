@@ -160,7 +160,7 @@ static int plan_addresses(const struct installation *in, struct place *place, st
     if (machines_port_of(place->address) != machines_port_of(self->address))
         return err_set(e, TX_EINVAL,
                        "the others expect this coordinator at %s, not at %s. Use that port, or see "
-                       "operations/groups.md in the manual",
+                       "\"Create a group by hand\" in operations/install.md in the manual",
                        self->address, place->address);
     /* Use the node's own address. The machine's name may resolve to loopback, which the node may not use. */
     strcpy(self->address, place->address);

@@ -87,7 +87,7 @@ static int refuse_count(struct tx_error *e)
 {
     return err_set(e, TX_EINVAL,
                    "a group needs three or five machines, including this one, as in --group m1,m2,m3. "
-                   "For other layouts, see operations/groups.md in the manual");
+                   "For other layouts, see \"Create a group by hand\" in operations/install.md in the manual");
 }
 
 static int look_up_all(struct machines *m, bool may_be_old, struct tx_error *e)

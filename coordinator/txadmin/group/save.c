@@ -205,7 +205,7 @@ static int describe(struct saving *v, struct tx_error *e)
         return e->code;
     if (keys_file_last_machine(v->lines) == 0)
         return err_set(e, TX_EREFUSED,
-                       "setup --group did not create the node in %s. Restore it as in operations/backup.md in "
+                       "setup --group did not create the node in %s. Restore it as in operations/recover.md in "
                        "the manual",
                        s->directory);
     if (setup_read_setting(s, "txagentd.conf", "coordinators", v->access.address, e) != TX_OK ||

@@ -97,7 +97,7 @@
     fail_msg: >-
       The group's nodes {{ _assent_strangers | join(', ') }} run on none of the inventory's machines, and no saved
       folder can replace them. Nothing was changed. List their machines, or remove them as in "Use new keys" of the
-      manual's page "Replace a machine".
+      manual's section "Replace a machine".
     quiet: true
   vars:
     _assent_excused: >-

@@ -5,7 +5,7 @@
 //	curl -d item=teapot localhost:8080/orders
 //
 // Copy it into a module of your own, as docs/guide/go.md describes. It needs the resources bank_a and jobs, and an agent that
-// allows asynq's scripts; see docs/guide/go-queues.md.
+// allows asynq's scripts; see "Allow the scripts" in docs/guide/go.md.
 package main
 
 import (

@@ -26,7 +26,7 @@ group:
 stopped: false
 
 # TLS is always on. This mode, require or prefer, also reaches the applications' ConfigMap. The two differ only for a
-# program with your own certificate authority; see docs/operations/tls.md.
+# program with your own certificate authority; see docs/operations/keys.md.
 tls: require
 
 keys:

@@ -1,6 +1,6 @@
 // A shop that charges an account in one database, stores the order in another, and queues the receipt: all three, or none.
 //
-// It needs the resources bank_a, bank_b and jobs (docs/guide/development.md), with BullMQ's scripts allowed (docs/guide/node-queues.md).
+// It needs the resources bank_a, bank_b and jobs (docs/guide/development.md), with BullMQ's scripts allowed (docs/guide/node.md).
 // bank_a has a table `accounts (id, balance)`, and bank_b this one:
 //
 //     CREATE TABLE orders (id serial PRIMARY KEY, item text NOT NULL, price integer NOT NULL);

@@ -1,5 +1,5 @@
 /* open_txns: a client's open transactions. The session's background thread reports their names in heartbeats.
- * For deadlock detection (docs/guide/deadlocks.md) it also reports the old ones, and marks those that the
+ * For deadlock detection (docs/guide/transactions.md) it also reports the old ones, and marks those that the
  * leader names as victims.
  *
  * ◆ The leader only nominates a victim. The client sets `victim` under a mutex, and commit and rollback

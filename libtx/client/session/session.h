@@ -99,7 +99,8 @@ void session_abandon(struct app_session *s);
 
 /* Issues the id of a new transaction. It waits for the group if the client has no session, or was frozen.
  * session_open.c has the cases. Errors are those of session_open(); with SESSION_OPTIONAL, an outage gives a
- * private id (txid.h) instead. It returns TX_ETIMEOUT at deadline_ms, unless that is 0. */
+ * private id (txid.h) instead. A transaction keeps that id even if the session opens meanwhile, because MariaDB
+ * cannot rename a branch. Returns TX_ETIMEOUT at deadline_ms, unless that is 0. */
 int session_begin(struct app_session *s, enum session_need need, uint64_t deadline_ms, struct txid *id,
                   struct tx_error *e);
 /* Like session_begin(), but never blocks. After SESSION_OPENING, call it again when `w` (poller.h) is woken or

@@ -1,4 +1,4 @@
-/* snapshot: reads of several databases as of one moment. See libtx.h and docs/guide/consistent-reads.md. */
+/* snapshot: reads of several databases as of one moment. See libtx.h and docs/guide/locks.md. */
 #include "libtx/txn/snapshot/snapshot.h"
 
 #include <stdlib.h>

@@ -77,7 +77,7 @@ TEST(test_voters_and_their_silence_timeout)
     kit_assert_admin(&kit, DOCTOR, DONE, "one node: the loss of its machine");
     /* A restored group has one node too, and there this command would create another group. */
     assert_true(doctor_omits("setup --group"));
-    kit_assert_admin(&kit, DOCTOR, DONE, "setup --join FOLDER --replace");
+    kit_assert_admin(&kit, DOCTOR, DONE, "run txadmin restore on its other machines");
     world_node_add(kit.world, kit.node[2], 2);
     kit_await_admin(&kit, DOCTOR, DONE, "two nodes: the loss of either");
     o = world_admin(kit.world, DOCTOR);

@@ -322,7 +322,7 @@ static void restore_group(void)
 {
     for (unsigned id = 1; id <= NODES; id++)
         world_process_kill(kit.node[id]);
-    follow("docs/operations/backup.md", "Start one node from the backup", 1);
+    follow("docs/operations/recover.md", "Start one node from the backup", 1);
     for (unsigned id = 2; id <= NODES; id++) {
         world_node_wipe(kit.world, id);
         world_node_add(kit.world, kit.node[id], id);
@@ -352,7 +352,7 @@ TEST(test_nodes_move)
 /* All nodes lose their data. */
 TEST(test_restore_from_a_backup)
 {
-    follow("docs/operations/backup.md", "## Take a backup", 1);
+    follow("docs/operations/recover.md", "## Take a backup", 1);
     assert_at_work();
     restore_group();
 }
@@ -375,7 +375,7 @@ TEST(test_a_node_has_lost_its_data)
 {
     world_process_kill(kit.node[2]);
     world_node_wipe(kit.world, 2);
-    follow("docs/operations/replace.md", "## Rejoin a node that lost its data", 1);
+    follow("docs/operations/recover.md", "The node may then keep its number", 1);
     await_all();
     end_work();
 }
@@ -385,7 +385,7 @@ TEST(test_a_node_is_dead_for_good)
     world_process_kill(kit.node[2]);
     kit_new_node(&kit, 4, true);
     world_process_start(kit.node[4], NULL);
-    follow("docs/operations/replace.md", "## Replace a dead node", 1);
+    follow("docs/operations/recover.md", "Let it take the dead node's place", 1);
     await_all();
     end_work();
 }

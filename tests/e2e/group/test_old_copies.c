@@ -58,7 +58,7 @@ static void assert_refused(struct world_process *copy)
 {
     assert_int_equal(world_process_wait(copy, KIT_SETTLE_MS), 1);
     assert_true(world_process_logged(copy, "this data directory is an old copy"));
-    assert_true(world_process_logged(copy, "operations/backup.md"));
+    assert_true(world_process_logged(copy, "operations/recover.md"));
     assert_false(world_process_logged(copy, "state=leader"));
 }
 
@@ -162,7 +162,7 @@ TEST(test_two_copies_lead_to_a_restore_from_the_third_node)
         world_process_start(kit.node[id], NULL);
     for (unsigned id = 1; id <= 2; id++)
         assert_refused(kit.node[id]);
-    assert_doctor_at(3, ERRORS, ", and of node 2 at", "follow \"Restore\" in operations/backup.md");
+    assert_doctor_at(3, ERRORS, ", and of node 2 at", "follow operations/recover.md");
 
     kit_assert_admin(&kit,
                      WORLD_ARGS("--coordinators", world_node_address(kit.world, 3), "backup",

@@ -244,7 +244,7 @@ TEST(test_no_majority)
     await_admin(WORLD_ARGS("node", "list"), "no majority");
     await_admin(WORLD_ARGS("status"), "no leader is known");
     await_admin(WORLD_ARGS("doctor"), "bring a majority of the group's nodes up");
-    await_admin(WORLD_ARGS("doctor"), "operations/lost-majority.md");
+    await_admin(WORLD_ARGS("doctor"), "operations/recover.md");
     assert_false(admin_says(&(struct saying){WORLD_ARGS("doctor"), "start txagentd"})); /* agents are up */
     await_admin(WORLD_ARGS("--timeout", "1s", "transactions"), "majority");
     world_heal(kit.world);

@@ -63,7 +63,7 @@ static void assert_stops(void)
     assert_int_equal(net.nodes[1].role, REPLOG_FOLLOWER);
     assert_non_null(strstr(net.nodes[1].error.msg, "old copy"));
     assert_non_null(strstr(net.nodes[1].error.msg, "Move it away"));
-    assert_non_null(strstr(net.nodes[1].error.msg, "operations/backup.md"));
+    assert_non_null(strstr(net.nodes[1].error.msg, "operations/recover.md"));
 }
 
 /* Node 2 commits a configuration of these voters as entry 4. */

@@ -179,7 +179,7 @@ groups:
         annotations:
           summary: The server of {{ $labels.resource }} may lack commits, so the databases may disagree
           description: >-
-            Stop the applications, run "txadmin doctor", and follow "A server lacks commits" in Troubleshooting.
+            Stop the applications, run "txadmin doctor", and follow operations/restored-database.md in the manual.
 
       - alert: AssentLogStalled
         expr: max by (job) (assent_log_stalled) == 1

@@ -107,7 +107,7 @@
     {{- $remedy := printf "Keep the number, or run \"txadmin node remove %d\", wait until the pod is not ready, and run \"kubectl --namespace %s annotate pod %s assent/removed=true\"." $id $namespace $name -}}
     {{- if include "assent.isRestoring" $ -}}
       {{- if $isReady -}}
-        {{- fail (printf "restore: %s is a member of a working group, which the restore would stop. See docs/operations/kubernetes.md." $name) -}}
+        {{- fail (printf "restore: %s is a member of a working group, which the restore would stop. See docs/operations/recover.md." $name) -}}
       {{- end -}}
     {{- else if $isReady -}}
       {{- fail (printf "coordinators.replicas: %s is still a member, and stopping it could cost the group its majority. %s" $name $remedy) -}}

@@ -27,7 +27,7 @@ An installation from a backup leaves that Job too, but runs it without --create.
     {{- if and (not $isRestoring) (not (.status).succeeded) -}}
       {{- fail (print "An earlier installation did not finish creating its group. " $remedy " Otherwise set group.create=false.") -}}
     {{- else if not (or $isRestoring $hasVolume) -}}
-      {{- fail (print "An earlier installation created a group, and its volumes are gone. Restore a backup; see docs/operations/kubernetes.md. " $remedy) -}}
+      {{- fail (print "An earlier installation created a group, and its volumes are gone. Restore a backup; see docs/operations/recover.md. " $remedy) -}}
     {{- end -}}
   {{- end -}}
 {{- end -}}

@@ -1,4 +1,4 @@
-/* test_transfer_examples: examples/transfer.c and the transfers of the README and the guides move 10, or
+/* test_transfer_examples: examples/transfer.c and the transfers of the guides move 10, or
  * nothing if an account is missing. */
 #include <stdio.h>
 #include <string.h>
@@ -30,15 +30,14 @@ static void run_shell(bool commits)
 
     snprintf(command, sizeof command, "ASSENT_IDENTITY=%s txadmin exec",
              world_identity(kit.world, "client", key));
-    manual_follow(&(struct manual){.world = kit.world, .page = "docs/guide/shell.md", .words = words},
+    manual_follow(&(struct manual){.world = kit.world, .page = "docs/guide/development.md", .words = words},
                   "# Transactions from the shell");
 }
 
-/* tests.mk compiles these two from their pages. */
-typedef int pay_function(tx_client *client, PGconn *bank[2], char id[TXN_ID_SIZE], struct tx_error *e);
-pay_function pay_as_readme, pay_as_guide;
+/* tests.mk compiles this function from the C guide. */
+int pay(tx_client *client, PGconn *bank[2], char id[TXN_ID_SIZE], struct tx_error *e);
 
-static void run_function(pay_function *pay, bool commits)
+static void run_guide(bool commits)
 {
     tx_client *client = kit_default_client(&kit);
     PGconn *bank[] = {kit_connect(&kit, 0), kit_connect(&kit, 1)};
@@ -52,22 +51,11 @@ static void run_function(pay_function *pay, bool commits)
     tx_client_close(client);
 }
 
-static void run_readme(bool commits)
-{
-    run_function(pay_as_readme, commits);
-}
-
-static void run_guide(bool commits)
-{
-    run_function(pay_as_guide, commits);
-}
-
 static const struct example {
     const char *name;
     void (*run)(bool commits);
 } examples[] = {
     {"test_the_program_checks_its_rows", run_program},
-    {"test_the_readme_checks_its_rows", run_readme},
     {"test_the_guide_checks_its_rows", run_guide},
     {"test_the_shell_checks_its_rows", run_shell},
 };

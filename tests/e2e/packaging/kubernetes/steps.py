@@ -185,7 +185,7 @@ def test_lost_volume_repaired(stage):
     with under_load(stage):
         lose_volumes(2)
         eventually(is_refused)
-        stage.page.follow("Repair a lost volume")
+        stage.page.follow("Repair a lost volume in Kubernetes")
 
 
 def test_grow_to_five(stage):
@@ -205,7 +205,7 @@ def test_backup(stage):
     stage.hold_transfer("survivor", "decided")
     stage.held = "survivor"
     with under_load(stage, may_fail=False):
-        stage.page.follow("Back up")
+        stage.page.follow("Back up in Kubernetes")
     assert (stage.page.directory / "assent.backup").stat().st_size
     stage.keys = key_states()
 
@@ -214,7 +214,7 @@ def test_survivor_salvaged(stage: Stage) -> None:
     """Only node 1 keeps its volume, and it restarts. A key is revoked after the last backup."""
     key = run("txadmin", "keygen", stage.page.directory / "leaked.key").strip()
     txadmin("key", "add", "leaked", "client", key)
-    stage.page.follow("Back up", 2)
+    stage.page.follow("Back up in Kubernetes", 2)
     backup = stage.page.directory / "assent.backup"
     good = backup.read_bytes()
     txadmin("key", "revoke", "leaked", "--yes")
@@ -223,9 +223,9 @@ def test_survivor_salvaged(stage: Stage) -> None:
     lose_volumes(*range(2, stage.nodes + 1))
     kubectl("delete", "pod", "assent-coordinator-1")
     eventually(txadmin, "status")
-    stage.page.follow("Back up", 1, status=1)
-    stage.page.follow("Back up", 2, status=4)
-    stage.page.follow("If a majority of the volumes is lost")
+    stage.page.follow("Back up in Kubernetes", 1, status=1)
+    stage.page.follow("Back up in Kubernetes", 2, status=4)
+    stage.page.follow("Restore the group in Kubernetes", 1, 2)
     assert backup.read_bytes() == good
     stage.page.variables["BACKUP"] = "salvaged.backup"
 
@@ -278,7 +278,7 @@ def test_restore(stage):
     newest = select_newest_agents()
     running = uids(get("pods", newest))
     assert running
-    stage.page.follow("Restore")
+    stage.page.follow("Restore the group in Kubernetes", 3, 4)
     eventually(stage.check_group)
     assert uids(get("pods", newest)) == running, "the restore has ended agents"
     assert key_states() == stage.keys
