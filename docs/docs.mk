@@ -24,13 +24,14 @@ site:
 # These keep their paths below share/assent, so that the links between them work there.
 MANUAL = README.md CHANGELOG.md SECURITY.md LICENSE $(filter-out docs/tools/%,$(wildcard docs/*.md docs/*/*.*)) \
          $(wildcard tests/README.md tests/*/README.md tests/*/*/README.md tests/e2e/packaging/*/README.md) \
-         tests/bench/bench.json \
+         tests/bench/bench.json tests/bench/RESULTS.md tests/model/RULES.md libtx/PRIVATE-NAMES.md \
          $(shell find examples \( -name __pycache__ -o -name target -o -name node_modules \) -prune -o -type f -print)
 
 install: install-manual
 install-manual: man
 	for page in $(notdir $(MAN_PAGES)); do sed 's|/usr/local/|$(PREFIX)/|g' $(B)/man/$$page | \
 	  $(install_text) -D "$(ROOT)/share/man/man$${page##*.}/$$page" || exit; done
+	ln -sfn libtx.3 "$(ROOT)/share/man/man3/libtx_snapshot.3"
 	for file in $(MANUAL); do mode=644; [ ! -x $$file ] || mode=755; \
 	  install -D -m$$mode $$file "$(ROOT)/share/assent/$$file" || exit; done
 	install -d "$(ROOT)/share/doc" && ln -sfnT ../assent/docs "$(ROOT)/share/doc/assent"
@@ -39,6 +40,6 @@ install-manual: man
 uninstall: uninstall-manual
 uninstall-manual:
 	for page in $(notdir $(MAN_PAGES)); do rm -f "$(ROOT)/share/man/man$${page##*.}/$$page" || exit; done
-	rm -f "$(ROOT)/share/doc/assent"
+	rm -f "$(ROOT)/share/man/man3/libtx_snapshot.3" "$(ROOT)/share/doc/assent"
 
 .PHONY: man site install-manual uninstall-manual
