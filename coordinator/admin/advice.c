@@ -1,4 +1,4 @@
-/* advice: applies a table of rules to what the agents remember of a transaction. */
+/* advice: the rules that turn what is known of a transaction into advice. */
 #include "coordinator/admin/advice.h"
 
 #include <stdbool.h>
@@ -89,6 +89,9 @@ static const struct advice_rule advice_rules[] = {
      "it is prepared in every resource that its staged record lists, so its application may have seen a "
      "success. Commit it, unless the application has seen a rollback",
      "", undoes_or_doubles},
+    /* Only a staged transaction has a record to forget. Any other has already ended, and is listed only because
+     * the last scan is out of date. */
+    {UNLISTED, ADVICE_NONE, 0, "no branch of it is prepared any more", "", NULL},
     {0, ADVICE_FORGET, 0, "no branch of it is prepared any more, and only its record is left", "", NULL},
 };
 
@@ -158,8 +161,7 @@ void advise(const struct advice_case *c, struct advice *out)
 
     while ((rule->signs & signs) != rule->signs)
         rule++;
-    out->action = rule->action;
-    out->risk = rule->risk;
+    *out = (struct advice){.action = rule->action, .basis = ADVICE_BY_EVIDENCE, .risk = rule->risk};
     write_reason(out, rule, recollection_with(c, rule->by));
 }
 
@@ -180,13 +182,60 @@ void advise_by_history(enum verdict verdict, const char *at, size_t n_listed, si
             ", but without some of the prepared branches. In its database, roll back each one that txadmin "
             "history --json does not list; then commit the transaction";
     }
+    out->basis = ADVICE_BY_EVIDENCE;
     snprintf(out->reason, sizeof out->reason, "the history shows that it was %s at %s%s",
              verdict == VERDICT_COMMIT ? "committed" : "aborted", at, detail);
 }
 
+static void write_leader_advice(struct advice *out, enum advice_action action, const char *reason,
+                                const char *risk)
+{
+    *out = (struct advice){.action = action, .basis = ADVICE_BY_LEADER, .risk = risk};
+    snprintf(out->reason, sizeof out->reason, "%s", reason);
+}
+
+bool advise_by_standing(const struct advice_standing *s, struct advice *out)
+{
+    if (!s->is_left_to_operator)
+        write_leader_advice(out, s->is_decided ? ADVICE_NONE : ADVICE_WAIT, s->next, NULL);
+    else if (s->has_returned_branch)
+        write_leader_advice(
+            out, ADVICE_LOOK,
+            "a branch that was given up is still prepared. Abort it if its change was redone by hand; "
+            "otherwise commit it",
+            "commit doubles a change that was redone, and abort loses one that was not");
+    else
+        return false;
+    return true;
+}
+
+bool advise_by_obstacles(const struct advice_obstacles *o, struct advice *out)
+{
+    if (o->has_unprovable_branch)
+        write_leader_advice(
+            out, ADVICE_LOOK,
+            "look at the branch's messages in the broker. Commit it if the transaction's changes are in its "
+            "databases, or if it has no database and its other messages are committed; otherwise abort it",
+            "the wrong decision loses or duplicates a message");
+    else if (o->is_foreign)
+        write_leader_advice(
+            out, ADVICE_LOOK,
+            "this log never issued its session, and any database user can prepare such a name. Commit it "
+            "only if its changes are committed in its other databases",
+            splits);
+    else
+        return false;
+    return true;
+}
+
+uint64_t advice_branch_bit(uint64_t number)
+{
+    return number >= 1 && number <= BRANCH_LIMIT ? UINT64_C(1) << (number - 1) : 0;
+}
+
 const char *advice_action_name(enum advice_action action)
 {
-    static const char *const names[] = {"commit", "abort", "forget", "look", "wait"};
+    static const char *const names[] = {"commit", "abort", "forget", "look", "wait", "none"};
 
     return names[action];
 }

@@ -1,11 +1,11 @@
-/* advice: recommends what to do with a transaction whose decision is lost, because the group was restored from
- * an older backup.
+/* advice: recommends to an operator what to do with a transaction. Pure.
+ *
+ * The functions apply in the order of this file, and the first advice counts. The last one, advise(), is for a
+ * transaction whose decision is lost, because the group was restored from an older backup.
  *
  * The lost group reported "committed" to an application, and committed any branch, only after it had decided
  * COMMIT. So what the databases and their agents still know often proves the decision. The advice is commit or
  * abort only then. Otherwise it says what a person must find out.
- *
- * advise() is pure. Its rules are a table in advice.c; the first rule that applies counts.
  */
 #ifndef ASSENT_ADMIN_ADVICE_H
 #define ASSENT_ADMIN_ADVICE_H
@@ -19,7 +19,7 @@
 enum {
     /* Wait this long after a prepare, since the application may still finish the branch. */
     ADVICE_YOUNG_MS = 5000,
-    ADVICE_TEXT = 768,
+    ADVICE_TEXT = 1024,
 };
 
 enum advice_action {
@@ -28,6 +28,25 @@ enum advice_action {
     ADVICE_FORGET, /* no branch waits for a decision */
     ADVICE_LOOK,   /* a person must compare the data */
     ADVICE_WAIT,
+    ADVICE_NONE, /* the transaction is decided or over, and needs no operator */
+};
+
+enum advice_basis {
+    ADVICE_BY_LEADER,   /* only the leader's own state */
+    ADVICE_BY_EVIDENCE, /* the history, or the agents' recollections */
+};
+
+/* What the leader knows about the transaction. */
+struct advice_standing {
+    bool is_left_to_operator, is_decided;
+    const char *next;         /* the leader's sentence about what will happen next */
+    bool has_returned_branch; /* a branch that was given up is still prepared */
+};
+
+/* Reasons why no recollection could prove the decision. */
+struct advice_obstacles {
+    bool has_unprovable_branch; /* a broker has a branch of it, and its outcome is forgotten */
+    bool is_foreign;            /* this log never issued its session */
 };
 
 /* What a resource and its agent know about the transaction. A set of branches has one bit for each branch: 1 <<
@@ -51,17 +70,25 @@ struct advice_case {
 
 struct advice {
     enum advice_action action;
+    enum advice_basis basis;
     char reason[ADVICE_TEXT];
     const char *risk; /* the harm that the opposite decision could do; NULL: none */
 };
 
-void advise(const struct advice_case *c, struct advice *out);
+/* Returns false if the advice needs evidence. */
+bool advise_by_standing(const struct advice_standing *s, struct advice *out);
 /* Advises on branches whose decision the history has, from the time `at`. A COMMIT lists `n_listed` of them,
  * and omits the others (decision_omits_branch()). */
 void advise_by_history(enum verdict verdict, const char *at, size_t n_listed, size_t n_omitted,
                        struct advice *out);
+/* Returns false if there is no obstacle, so that the agents must be asked. */
+bool advise_by_obstacles(const struct advice_obstacles *o, struct advice *out);
+/* Applies the first matching rule of the table in advice.c. */
+void advise(const struct advice_case *c, struct advice *out);
 
-/* Returns "commit", "abort", "forget", "look" or "wait". */
+/* Returns the branch's bit in a set, or 0 if sets have none for that number. */
+uint64_t advice_branch_bit(uint64_t number);
+/* Returns "commit", "abort", "forget", "look", "wait" or "none". */
 const char *advice_action_name(enum advice_action action);
 
 #endif

@@ -41,20 +41,21 @@ const char *admin_name_listing(const char *resource, const char *kind, char out[
 bool admin_advise_by_history(struct admin_request *rq, const struct txid *id,
                              void (*otherwise)(struct admin_request *rq, const struct txid *id));
 
-/* recollections.c */
+/* show_advice.c */
 
-struct advice;
-void admin_add_advice(cJSON *transaction, const struct advice *advice);
-int admin_scan(struct admin_request *rq, struct tx_error *e);
-/* Adds advice for the operator to the answer's "transaction". Keeps a reference to the request while it asks
- * the history or agents, and sets the request's error if that fails. */
-void admin_advise(struct admin_request *rq, const struct txid *id);
-/* Asks an agent of every resource what it knows about the transaction `id`, and adds "witnesses" to the answer.
+/* Adds advice for the operator to the answer's "transaction", now or later. Uses the request's `state`, and
+ * keeps a reference to the request while it asks the history or agents. Sets the request's error if that fails.
  */
-int admin_ask_recollections(struct admin_request *rq, const struct txid *id, struct tx_error *e);
-/* Returns the number of a branch that one of those agents began and none sees prepared; 0 if there is none. */
-unsigned admin_find_unprepared(const struct admin_request *rq);
-/* Makes an agent of each resource scan for prepared branches, and adds the list "resources" to the answer. */
+void admin_begin_advice(struct admin_request *rq, const struct leader_transaction *t);
+/* Adds the advice that has waited for agents. Call it from the request's `before_answer`. */
+void admin_end_advice(struct admin_request *rq);
+struct advice;
+void admin_add_advice(struct admin_request *rq, const struct advice *advice);
+
+/* scans.c */
+
+int admin_scan(struct admin_request *rq, struct tx_error *e);
+/* Makes an agent of each resource scan for prepared branches. The request must ask no other question. */
 int admin_ask_scans(struct admin_request *rq, struct tx_error *e);
 /* Returns a registered resource that was asked and has not answered with a scan, or NULL. */
 const char *admin_find_unscanned(const struct admin_request *rq);

@@ -14,7 +14,9 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <utlist.h>
 
 #include "coordinator/admin/commands.h"
 #include "coordinator/admin/doctor_backups.h"
@@ -55,6 +57,21 @@ static cJSON *add_subject(cJSON *subjects, const char *name, cJSON **subject)
 }
 
 /* The resources */
+
+/* A resource whose agents were asked. */
+struct examination {
+    cJSON *findings; /* the resource's list in the answer */
+    char first_agent[NAME_LIMIT + 1];
+    bool checks_tls;
+    const struct agent_reply *replies[VIEW_AGENT_LIMIT + 1]; /* begins with the first agent's */
+    size_t n_replies;
+    struct examination *prev, *next;
+};
+
+/* The request's state */
+struct doctor_state {
+    struct examination *examinations; /* owned */
+};
 
 struct doctor_walk {
     struct admin_request *request;
@@ -317,42 +334,49 @@ static size_t list_further_agents(const struct admin_request *rq, const struct l
     return n;
 }
 
-/* Asks each agent by name, because each has its own copy of the password. Several agents' answers go into the
- * subject's member "agents". */
-static int ask_agents(const struct doctor_walk *w, const struct leader_resource *r, struct admin_inspection q)
+/* If there are several agents, asks each by name, because each has its own copy of the password. */
+static int ask_agents(const struct doctor_walk *w, const struct leader_resource *r, cJSON *findings)
 {
+    struct admin_request *rq = w->request;
+    struct doctor_state *state = rq->state;
+    struct leader_inspection q = {.question = {.kind = QUESTION_DIAGNOSE, .resource = r->name}};
     struct agent_view further[VIEW_AGENT_LIMIT];
-    size_t n = w->is_paced ? list_further_agents(w->request, r, further) : 0;
-    cJSON *agents;
-    int rc = TX_OK;
+    size_t n_further = w->is_paced ? list_further_agents(rq, r, further) : 0;
+    struct examination *x = calloc(1, sizeof *x);
 
-    if (n == 0)
-        return admin_inspect(w->request, &q, w->error);
-    agents = cJSON_AddObjectToObject(q.into, "agents");
-    for (size_t i = 0; i <= n && rc == TX_OK; i++) {
-        q.agent = i == 0 ? r->agent : further[i - 1].name;
-        q.into = cJSON_AddObjectToObject(agents, q.agent);
-        rc = admin_inspect(w->request, &q, w->error);
+    if (x == NULL)
+        return err_set(w->error, TX_ENOMEM, "no memory for an inquiry");
+    DL_APPEND(state->examinations, x);
+    x->findings = findings;
+    snprintf(x->first_agent, sizeof x->first_agent, "%s", r->agent);
+    x->checks_tls = rq->with->tls != NULL && w->n <= DOCTOR_PAGE;
+    for (size_t i = 0; i <= n_further; i++) {
+        int rc;
+
+        if (n_further > 0)
+            q.agent = i == 0 ? r->agent : further[i - 1].name;
+        rc = admin_ask_agent(rq, &q, w->error);
+        if (rc != TX_OK)
+            return rc;
+        x->replies[x->n_replies++] = rq->replies->prev;
     }
-    return rc;
+    return TX_OK;
 }
 
 /* Adds the findings on one resource, and asks its agents to check it. */
 static bool examine_resource(void *arg, const struct leader_resource *r)
 {
     struct doctor_walk *w = arg;
-    struct admin_inspection q = {.question = {.kind = QUESTION_DIAGNOSE, .resource = r->name},
-                                 .name = "answer"};
-    cJSON *findings;
+    cJSON *subject, *findings;
 
     w->position++;
     if (strcmp(r->name, w->after) <= 0 || (w->last != NULL && strcmp(r->name, w->last) > 0))
         return true;
     if (++w->n > DOCTOR_UNPAGED)
         return true;
-    findings = add_subject(w->subjects, r->name, &q.into);
+    findings = add_subject(w->subjects, r->name, &subject);
     if (w->is_paced)
-        json_add_number(q.into, "position", w->position);
+        json_add_number(subject, "position", w->position);
     check_drain(w->request, r, findings);
     if (r->drain == DRAIN_DONE) {
         check_lineage(r, findings);
@@ -372,9 +396,7 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
     check_recovery(r, findings);
     if (!needs_question(r))
         return true;
-    if (w->request->with->tls != NULL && w->n <= DOCTOR_PAGE)
-        cJSON_AddStringToObject(q.into, "tls_of", r->agent);
-    w->rc = ask_agents(w, r, q);
+    w->rc = ask_agents(w, r, findings);
     return w->rc == TX_OK;
 }
 
@@ -455,97 +477,76 @@ static void drop_own_commit_advice(cJSON *findings)
 }
 
 /* Appends the agent's findings about a resource to those of the coordinator. */
-static void take_answer(cJSON *from, cJSON *findings)
+static void take_answer(const struct agent_reply *reply, cJSON *findings)
 {
-    cJSON *answer = cJSON_DetachItemFromObjectCaseSensitive(from, "answer");
-    cJSON *silent = cJSON_DetachItemFromObjectCaseSensitive(from, "unanswered");
-    cJSON *theirs = json_member(answer, "findings"), *f;
+    cJSON *theirs = json_member(reply->answer, "findings"), *f;
 
-    if (json_is_true(answer, ANSWER_JOURNAL))
+    if (json_is_true(reply->answer, ANSWER_JOURNAL))
         drop_own_commit_advice(findings);
     while (cJSON_IsArray(theirs) && (f = cJSON_DetachItemFromArray(theirs, 0)) != NULL)
         cJSON_AddItemToArray(findings, f);
-    if (cJSON_GetStringValue(silent) != NULL)
-        finding_add(findings, "error", "agent", "look at the agent's log", "not examined: %s",
-                    cJSON_GetStringValue(silent));
-    cJSON_Delete(answer);
-    cJSON_Delete(silent);
+    if (reply->answer == NULL)
+        finding_add(findings, "error", "agent", "look at the agent's log", "not examined: %s", reply->problem);
 }
 
 /* Reports only a further agent's login, because its other findings repeat those of the first. A failure is a
  * warning, so that a group can be set up while a new password has not reached every machine. */
-static void check_further_login(const cJSON *agent, cJSON *findings)
+static void check_further_login(const struct agent_reply *reply, cJSON *findings)
 {
-    const char *silence = json_string(agent, "unanswered");
     const cJSON *f;
 
-    if (silence != NULL)
+    if (reply->answer == NULL)
         finding_add(findings, "warning", "login", "look at that agent's log", "agent %s: not examined: %s",
-                    agent->string, silence);
-    cJSON_ArrayForEach(f, json_member(json_member(agent, "answer"), "findings"))
+                    reply->agent, reply->problem);
+    cJSON_ArrayForEach(f, json_member(reply->answer, "findings"))
     {
         const char *check = json_text(f, "check");
         bool is_about_login = strcmp(check, "login") == 0 || strcmp(check, "connection") == 0;
 
         if (is_about_login && strcmp(json_text(f, "level"), "ok") != 0)
-            finding_add(findings, "warning", "login", json_string(f, "remedy"), "agent %s: %s", agent->string,
+            finding_add(findings, "warning", "login", json_string(f, "remedy"), "agent %s: %s", reply->agent,
                         json_text(f, "text"));
     }
 }
 
-static void name_agent_in_login(const cJSON *agent)
+static void name_agent_in_login(const struct agent_reply *reply)
 {
     char text[4 * TEXT_LIMIT];
     cJSON *f;
 
-    cJSON_ArrayForEach(f, json_member(json_member(agent, "answer"), "findings"))
+    cJSON_ArrayForEach(f, json_member(reply->answer, "findings"))
     {
         if (strcmp(json_text(f, "check"), "login") != 0 || json_string(f, "text") == NULL)
             continue;
-        utf8_format(text, sizeof text, "agent %s: %s", agent->string, json_text(f, "text"));
+        utf8_format(text, sizeof text, "agent %s: %s", reply->agent, json_text(f, "text"));
         cJSON_SetValuestring(json_member(f, "text"), text);
     }
 }
 
-/* Checks each agent that was asked, if the subject has "tls_of". That member names the first of them. */
-static void check_agents_tls(const struct admin_request *rq, cJSON *subject)
+static void check_agents_tls(const struct admin_request *rq, const struct examination *x)
 {
-    cJSON *findings = json_member(subject, "findings");
-    const char *first = json_string(subject, "tls_of");
-    const cJSON *agent;
-
-    if (first == NULL)
-        return;
-    doctor_check_agent_tls(rq, first, json_member(subject, "answer"), findings);
-    cJSON_ArrayForEach(agent, json_member(subject, "agents"))
-    {
-        doctor_check_agent_tls(rq, agent->string, json_member(agent, "answer"), findings);
-    }
-    cJSON_DeleteItemFromObjectCaseSensitive(subject, "tls_of");
+    for (size_t i = 0; i < x->n_replies; i++)
+        doctor_check_agent_tls(rq, i == 0 ? x->first_agent : x->replies[i]->agent, x->replies[i]->answer,
+                               x->findings);
 }
 
 /* Takes all findings of the first agent that has answered, so that one agent's death is no error. */
-static void take_answers(cJSON *subject)
+static void take_answers(const struct examination *x)
 {
-    cJSON *findings = json_member(subject, "findings");
-    cJSON *agents = cJSON_DetachItemFromObjectCaseSensitive(subject, "agents");
-    cJSON *first = agents != NULL ? agents->child : subject, *agent;
+    const struct agent_reply *first = x->replies[0];
 
-    doctor_compare_brokers(agents, findings);
-    cJSON_ArrayForEach(agent, agents)
-    {
-        if (json_member(first, "answer") == NULL && json_member(agent, "answer") != NULL)
-            first = agent;
+    doctor_compare_brokers(x->replies, x->n_replies, x->findings);
+    for (size_t i = 1; i < x->n_replies && first->answer == NULL; i++) {
+        if (x->replies[i]->answer != NULL)
+            first = x->replies[i];
     }
-    if (agents != NULL && first != NULL)
+    if (x->n_replies > 1)
         name_agent_in_login(first);
-    take_answer(first, findings);
-    cJSON_ArrayForEach(agent, agents)
-    {
-        if (agent != first)
-            check_further_login(agent, findings);
+    take_answer(first, x->findings);
+    for (size_t i = 0; i < x->n_replies; i++) {
+        if (x->replies[i] != first)
+            check_further_login(x->replies[i], x->findings);
     }
-    cJSON_Delete(agents);
 }
 
 static void count_levels(const cJSON *subject, uint64_t *errors, uint64_t *warnings)
@@ -563,17 +564,47 @@ static void count_levels(const cJSON *subject, uint64_t *errors, uint64_t *warni
 
 static void sum_up_findings(struct admin_request *rq)
 {
-    cJSON *subject;
+    const struct doctor_state *state = rq->state;
+    const cJSON *subject;
     uint64_t errors = 0, warnings = 0;
 
+    for (const struct examination *x = state->examinations; x != NULL && x->n_replies > 0; x = x->next) {
+        if (x->checks_tls)
+            check_agents_tls(rq, x);
+        take_answers(x);
+    }
     cJSON_ArrayForEach(subject, json_member(rq->answer, "subjects"))
     {
-        check_agents_tls(rq, subject);
-        take_answers(subject);
         count_levels(subject, &errors, &warnings);
     }
     json_add_number(rq->answer, "errors", errors);
     json_add_number(rq->answer, "warnings", warnings);
+}
+
+static void free_examinations(struct admin_request *rq)
+{
+    const struct doctor_state *state = rq->state;
+    struct examination *next;
+
+    for (struct examination *x = state->examinations; x != NULL; x = next) {
+        next = x->next;
+        free(x);
+    }
+}
+
+/* May return TX_ENOMEM. */
+static int begin_walk(struct doctor_walk *w)
+{
+    struct admin_request *rq = w->request;
+    const struct doctor_state state = {0};
+    int rc = admin_keep_state(rq, &state, sizeof state, w->error);
+
+    if (rc != TX_OK)
+        return rc;
+    rq->release_state = free_examinations;
+    rq->before_answer = sum_up_findings;
+    w->subjects = cJSON_AddArrayToObject(rq->answer, "subjects");
+    return TX_OK;
 }
 
 int admin_doctor(struct admin_request *rq, struct tx_error *e)
@@ -581,8 +612,8 @@ int admin_doctor(struct admin_request *rq, struct tx_error *e)
     struct doctor_walk walk = {.request = rq, .error = e, .after = ""};
     cJSON *findings;
 
-    rq->before_answer = sum_up_findings;
-    walk.subjects = cJSON_AddArrayToObject(rq->answer, "subjects");
+    if (begin_walk(&walk) != TX_OK)
+        return TX_ENOMEM;
     findings = add_subject(walk.subjects, "coordinator", NULL);
     doctor_check_coordinator(rq, findings);
     doctor_check_backups(rq, findings);
@@ -606,8 +637,8 @@ int admin_doctor_page(struct admin_request *rq, struct tx_error *e)
 {
     struct doctor_walk walk = {.request = rq, .error = e, .after = json_text(rq->question, "after")};
 
-    rq->before_answer = sum_up_findings;
-    walk.subjects = cJSON_AddArrayToObject(rq->answer, "subjects");
+    if (begin_walk(&walk) != TX_OK)
+        return TX_ENOMEM;
     examine_page(&walk);
     return walk.rc;
 }

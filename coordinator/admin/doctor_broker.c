@@ -30,26 +30,27 @@ void doctor_check_broker(const struct leader_resource *r, cJSON *findings)
     }
 }
 
-static const char *identity_of(const cJSON *agent)
+static const char *identity_of(const struct agent_reply *reply)
 {
-    return json_text(json_member(agent, "answer"), ANSWER_IDENTITY);
+    return json_text(reply->answer, ANSWER_IDENTITY);
 }
 
-void doctor_compare_brokers(const cJSON *agents, cJSON *findings)
+void doctor_compare_brokers(const struct agent_reply *const *replies, size_t n, cJSON *findings)
 {
-    const cJSON *first = NULL, *agent;
+    const struct agent_reply *first = NULL;
 
-    cJSON_ArrayForEach(agent, agents)
-    {
-        if (*identity_of(agent) == '\0')
+    for (size_t i = 0; i < n; i++) {
+        const struct agent_reply *reply = replies[i];
+
+        if (*identity_of(reply) == '\0')
             continue;
         if (first == NULL)
-            first = agent;
-        if (strcmp(identity_of(first), identity_of(agent)) != 0) {
+            first = reply;
+        if (strcmp(identity_of(first), identity_of(reply)) != 0) {
             finding_add(findings, "error", "server",
                         "correct the connection factory of one of them, or give each broker its own name",
-                        "its instances reach different brokers: %s reaches %s, and %s reaches %s",
-                        first->string, identity_of(first), agent->string, identity_of(agent));
+                        "its instances reach different brokers: %s reaches %s, and %s reaches %s", first->agent,
+                        identity_of(first), reply->agent, identity_of(reply));
             return;
         }
     }

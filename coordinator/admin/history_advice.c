@@ -67,7 +67,7 @@ static void look_up_done(struct admin_search *s)
     } else {
         advise_by_history(u->decision.verdict, clock_format_wall(u->decision.at_ms, at), n - n_omitted,
                           n_omitted, &advice);
-        admin_add_advice(json_member(s->request->answer, "transaction"), &advice);
+        admin_add_advice(s->request, &advice);
     }
     free(u);
 }

@@ -61,14 +61,13 @@ struct missing_page {
     struct checked_branch branches[VERIFY_LIMIT];
 };
 
-static void page_free(struct admin_request *rq)
+static void page_release(struct admin_request *rq)
 {
     struct missing_page *p = rq->state;
 
     rq->admin->is_verifying = false;
     cJSON_Delete(p->asked);
     buf_release(&p->texts);
-    free(p);
 }
 
 /* Collecting the branches, on the history's thread */
@@ -206,19 +205,17 @@ static int refuse_as_unchecked(const struct missing_page *p, const char *why, st
 static void take_agent_answer(struct admin_request *rq)
 {
     const struct missing_page *p = rq->state;
-    cJSON *verified = cJSON_DetachItemFromObjectCaseSensitive(rq->answer, "verified");
+    const cJSON *verified = rq->replies->answer;
     const char *findings = json_text(verified, ANSWER_FINDINGS);
 
     if (verified == NULL) {
-        (void)refuse_as_unchecked(p, json_text(rq->answer, "unanswered"), &rq->error);
+        (void)refuse_as_unchecked(p, rq->replies->problem, &rq->error);
     } else if (strcmp(json_text(verified, ANSWER_TARGET), p->target) != 0 || !findings_are_valid(p, findings)) {
         err_set(&rq->error, TX_EBUSY, "the agent has answered another question");
     } else {
         json_add_number(rq->answer, "server", json_number(json_member(verified, ANSWER_SERVER), 0));
         add_findings(p, findings);
     }
-    cJSON_DeleteItemFromObjectCaseSensitive(rq->answer, "unanswered");
-    cJSON_Delete(verified);
 }
 
 /* Asking the agent */
@@ -237,13 +234,11 @@ static void ask_agent(struct admin_search *s)
 {
     struct missing_page *p = (struct missing_page *)s;
     struct admin_request *rq = s->request;
-    const struct admin_inspection q = {.question = {.kind = QUESTION_VERIFY,
-                                                    .resource = s->search.filter.resource,
-                                                    .target = p->target,
-                                                    .verify = {p->asked, leader_wall(rq->with->leader)}},
-                                       .name = "verified",
-                                       .timeout_ms = VERIFY_MS,
-                                       .into = rq->answer};
+    const struct leader_inspection q = {.question = {.kind = QUESTION_VERIFY,
+                                                     .resource = s->search.filter.resource,
+                                                     .target = p->target,
+                                                     .verify = {p->asked, leader_wall(rq->with->leader)}},
+                                        .timeout_ms = VERIFY_MS};
 
     if (p->texts.failed) {
         err_set(&rq->error, TX_ENOMEM, "no memory for the answer");
@@ -252,7 +247,7 @@ static void ask_agent(struct admin_search *s)
     } else {
         snprintf(p->target, sizeof p->target, "%" PRIu64, clock_now_us());
         mark_finishing(p, leader_ledger(rq->with->leader), q.question.verify.now_ms);
-        if (admin_inspect(rq, &q, &rq->error) == TX_OK)
+        if (admin_ask_agent(rq, &q, &rq->error) == TX_OK)
             rq->before_answer = take_agent_answer;
     }
 }
@@ -300,7 +295,7 @@ int admin_missing(struct admin_request *rq, struct tx_error *e)
         return err_set(e, TX_ENOMEM, "no memory for the answer");
     rq->admin->is_verifying = true;
     rq->state = p;
-    rq->free_state = page_free;
+    rq->release_state = page_release;
     p->search.search = (struct history_search){.filter.wants_events = true, .take = page_take, .arg = p};
     p->search.done = ask_agent;
     p->asked = cJSON_CreateArray();

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <utlist.h>
 
 #include "coordinator/leader/operator/transient.h"
 #include "libtx/shared/util/utf8.h"
@@ -78,13 +79,14 @@ static void send_answer(struct admin_request *rq)
 
 /* Requests */
 
-static void awaited_free(struct admin_awaited *w)
+static void free_replies(struct agent_reply *r)
 {
-    struct admin_awaited *next;
+    struct agent_reply *next;
 
-    for (; w != NULL; w = next) {
-        next = w->next;
-        free(w);
+    for (; r != NULL; r = next) {
+        next = r->next;
+        cJSON_Delete(r->answer);
+        free(r);
     }
 }
 
@@ -119,12 +121,22 @@ void admin_request_free(struct admin_request *rq)
     else
         a->requests = rq->next;
     a->n_requests--;
-    if (rq->free_state != NULL)
-        rq->free_state(rq);
-    awaited_free(rq->awaited);
+    if (rq->release_state != NULL)
+        rq->release_state(rq);
+    free(rq->state);
     cJSON_Delete(rq->answer);
+    free_replies(rq->replies);
     cJSON_Delete(rq->audit_pairs);
     free(rq);
+}
+
+int admin_keep_state(struct admin_request *rq, const void *state, size_t size, struct tx_error *e)
+{
+    rq->state = malloc(size);
+    if (rq->state == NULL)
+        return err_set(e, TX_ENOMEM, "no memory for the answer");
+    memcpy(rq->state, state, size);
+    return TX_OK;
 }
 
 void admin_request_ref(struct admin_request *rq)
@@ -362,18 +374,18 @@ int admin_list_end(struct admin_list *list, cJSON *answer, const char *name, str
 
 /* Questions to agents */
 
-static struct admin_awaited *awaited_new(struct admin_request *rq, const struct admin_inspection *q)
+static struct agent_reply *append_reply(struct admin_request *rq, const struct leader_inspection *q)
 {
-    struct admin_awaited *w = calloc(1, sizeof *w);
+    struct agent_reply *r = calloc(1, sizeof *r);
 
-    if (w == NULL)
+    if (r == NULL)
         return NULL;
-    w->request = rq;
-    w->into = q->into;
-    strncpy(w->name, q->name, NAME_LIMIT);
-    w->next = rq->awaited;
-    rq->awaited = w;
-    return w;
+    r->kind = q->question.kind;
+    snprintf(r->resource, sizeof r->resource, "%s", q->question.resource);
+    snprintf(r->agent, sizeof r->agent, "%s", q->agent != NULL ? q->agent : "");
+    r->request = rq;
+    DL_APPEND(rq->replies, r);
+    return r;
 }
 
 /* Parses the agent's answer. Returns NULL, with the reason in `problem`, if the answer is missing, malformed or
@@ -401,37 +413,53 @@ static cJSON *agent_answer(struct admin_request *rq, const char *json, char *pro
     return NULL;
 }
 
-static void on_inspection_answered(void *arg, const char *json)
+static void on_agent_answered(void *arg, const char *json)
 {
-    struct admin_awaited *w = arg;
-    char problem[TEXT_LIMIT + 1];
-    cJSON *answer = agent_answer(w->request, json, problem, sizeof problem);
+    struct agent_reply *r = arg;
 
-    if (answer != NULL)
-        cJSON_AddItemToObject(w->into, w->name, answer);
-    else
-        cJSON_AddStringToObject(w->into, "unanswered", problem);
-    admin_request_unref(w->request);
+    r->answer = agent_answer(r->request, json, r->problem, sizeof r->problem);
+    admin_request_unref(r->request);
 }
 
-int admin_inspect(struct admin_request *rq, const struct admin_inspection *q, struct tx_error *e)
+static const char *explain_no_agent(const struct leader *ld, const struct leader_inspection *q)
 {
-    struct admin_awaited *w = awaited_new(rq, q);
-    const struct leader_inspection inspection = {
-        .question = q->question, .agent = q->agent, .timeout_ms = q->timeout_ms};
+    if (q->agent == NULL && leader_has_broker(ld, q->question.resource))
+        return "no application that uses this broker runs; start one";
+    return "no running agent serves the resource";
+}
+
+int admin_ask_agent(struct admin_request *rq, const struct leader_inspection *q, struct tx_error *e)
+{
+    struct agent_reply *r = append_reply(rq, q);
     struct tx_error why;
     int rc;
 
-    if (w == NULL || q->question.resource == NULL)
+    if (r == NULL)
         return err_set(e, TX_ENOMEM, "no memory for an inquiry");
-    rc = leader_inspect(rq->with->leader, rq->now, &inspection, on_inspection_answered, w, &why);
+    rc = leader_inspect(rq->with->leader, rq->now, q, on_agent_answered, r, &why);
     if (rc == TX_OK)
         admin_request_ref(rq);
-    else if (rc == TX_ENOTFOUND && q->agent == NULL &&
-             leader_has_broker(rq->with->leader, q->question.resource))
-        cJSON_AddStringToObject(q->into, "unanswered", "no application that uses this broker runs; start one");
     else
-        cJSON_AddStringToObject(q->into, "unanswered",
-                                rc == TX_ENOTFOUND ? "no running agent serves the resource" : why.msg);
+        snprintf(r->problem, sizeof r->problem, "%s",
+                 rc == TX_ENOTFOUND ? explain_no_agent(rq->with->leader, q) : why.msg);
     return TX_OK;
+}
+
+int admin_skip_agent(struct admin_request *rq, const struct leader_inspection *q, const char *problem,
+                     struct tx_error *e)
+{
+    struct agent_reply *r = append_reply(rq, q);
+
+    if (r == NULL)
+        return err_set(e, TX_ENOMEM, "no memory for an inquiry");
+    snprintf(r->problem, sizeof r->problem, "%s", problem);
+    return TX_OK;
+}
+
+void admin_add_reply(cJSON *object, const char *name, const struct agent_reply *reply)
+{
+    if (reply->answer != NULL)
+        cJSON_AddItemReferenceToObject(object, name, reply->answer);
+    else
+        cJSON_AddStringToObject(object, "unanswered", reply->problem);
 }

@@ -26,12 +26,15 @@ enum {
 
 struct admin_request;
 
-/* A question to an agent, and the place for its answer. The request owns this struct. */
-struct admin_awaited {
-    struct admin_awaited *next;
+/* The result of a question to an agent. The request owns it. It is final when `before_answer` runs. */
+struct agent_reply {
+    enum question_kind kind;
+    char resource[NAME_LIMIT + 1];
+    char agent[NAME_LIMIT + 1];   /* "": the agent that gets the resource's work first */
+    cJSON *answer;                /* the object that the agent sent; NULL: none */
+    char problem[TEXT_LIMIT + 1]; /* why there is no answer */
     struct admin_request *request;
-    cJSON *into;
-    char name[NAME_LIMIT + 1];
+    struct agent_reply *prev, *next; /* a list of utlist.h, so the head's `prev` is the last */
 };
 
 /* Returns TX_OK, or an error that becomes the answer. */
@@ -92,10 +95,10 @@ struct admin_request {
     unsigned refs;
     /* Called once, before the last reference is dropped. It may take a new one. May be NULL. */
     void (*before_answer)(struct admin_request *rq);
-    void *state;                                  /* the command's own, if it outlives the command's function */
-    void (*free_state)(struct admin_request *rq); /* called when the request is freed; may be NULL */
-    struct admin_awaited *awaited;                /* answers of agents that the request waits for */
-    size_t inspected_bytes;                       /* size of the answers that agents have sent so far */
+    void *state;                                     /* the command's own; freed with the request */
+    void (*release_state)(struct admin_request *rq); /* releases what `state` refers to; may be NULL */
+    struct agent_reply *replies;                     /* in the order of the questions */
+    size_t inspected_bytes;                          /* size of the answers that agents have sent so far */
     struct admin_request *prev, *next;
 };
 
@@ -123,6 +126,9 @@ struct admin {
 struct admin_request *admin_request_new(struct admin *a, const struct reply_to *from);
 /* Frees the request without an answer. */
 void admin_request_free(struct admin_request *rq);
+/* Makes a copy of these bytes the request's `state`, for the callbacks that run when the question is gone. May
+ * return TX_ENOMEM. */
+int admin_keep_state(struct admin_request *rq, const void *state, size_t size, struct tx_error *e);
 /* Whether the command changes something, and must be audited. That applies to every command that observers may
  * not use. */
 bool admin_request_is_act(const struct admin_request *rq);
@@ -177,17 +183,15 @@ void admin_add_text(cJSON *object, const char *name, const char *text);
 
 /* Questions to agents */
 
-struct admin_inspection {
-    struct agent_question question;
-    const char *name;
-    const char *agent;   /* NULL: the agent that gets the resource's work first */
-    unsigned timeout_ms; /* 0 selects the default of 3 seconds */
-    cJSON *into;
-};
-/* Asks an agent of the question's resource, and keeps a reference to the request until it answers. The agent's
- * answer, an object, is added to `into` under `name`; if none comes, the reason is added under "unanswered".
- * `into` must live as long as the request. May return TX_ENOMEM. */
-int admin_inspect(struct admin_request *rq, const struct admin_inspection *q, struct tx_error *e);
+/* Asks an agent of the question's resource, and appends the reply to the request's `replies`. Keeps a reference
+ * to the request until the agent answers. May return TX_ENOMEM. */
+int admin_ask_agent(struct admin_request *rq, const struct leader_inspection *q, struct tx_error *e);
+/* Appends a reply with this problem, and asks nobody. May return TX_ENOMEM. */
+int admin_skip_agent(struct admin_request *rq, const struct leader_inspection *q, const char *problem,
+                     struct tx_error *e);
+/* Adds the agent's answer to `object` under `name`, or else the problem under "unanswered". `object` borrows
+ * the answer, so it must not outlive the request. */
+void admin_add_reply(cJSON *object, const char *name, const struct agent_reply *reply);
 
 /* Changes and their audit */
 

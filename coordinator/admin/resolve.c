@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "coordinator/admin/commands.h"
+#include "coordinator/admin/recollections.h"
 #include "coordinator/ledger/ledger_locks.h"
 
 static void audit_label(void *arg, const struct leader_transaction *transaction)
@@ -16,13 +17,19 @@ static void audit_label(void *arg, const struct leader_transaction *transaction)
 
 /* resolve: {id, verdict: "commit" | "abort"} -> id, asked, verdict (the decision in the log) */
 
+struct resolution {
+    struct txid id;
+    enum verdict verdict;
+};
+
 static void on_resolved(void *arg, int rc, enum verdict decision)
 {
     struct admin_request *rq = arg;
+    const struct resolution *asked = rq->state;
 
     if (rc == TX_OK) {
         cJSON_AddStringToObject(rq->answer, "verdict", verdict_name(decision));
-        if (strcmp(json_text(rq->answer, "asked"), verdict_name(decision)) != 0)
+        if (decision != asked->verdict)
             err_set(&rq->error, TX_EREFUSED, "it was decided meanwhile, and the decision is %s",
                     verdict_name(decision));
     }
@@ -44,20 +51,22 @@ static int parse_verdict(const char *text, enum verdict *out, struct tx_error *e
 static void commit_if_prepared(struct admin_request *rq)
 {
     struct leader *ld = rq->with->leader;
-    unsigned branch = admin_find_unprepared(rq);
-    struct txid id;
+    const struct resolution *asked = rq->state;
+    struct recollections recollections;
+    unsigned branch;
 
-    cJSON_DeleteItemFromObjectCaseSensitive(rq->answer, "witnesses");
-    if (rq->error.code != TX_OK || !txid_parse(json_text(rq->answer, "id"), &id))
+    if (rq->error.code != TX_OK)
         return;
-    if (branch != 0 && ledger_branch_status(leader_ledger(ld), &id) == STATUS_OPEN)
+    recollections_read(rq, &recollections);
+    branch = recollections_find_unprepared(&recollections);
+    if (branch != 0 && ledger_branch_status(leader_ledger(ld), &asked->id) == STATUS_OPEN)
         err_set(&rq->error, TX_EREFUSED,
                 "branch %u is not prepared, although an agent began it, so a commit would lose its work and "
                 "split the transaction; resolve it as abort",
                 branch);
     else
-        (void)admin_act_begin(rq, leader_resolve(ld, leader_now(ld), leader_wall(ld), &id, VERDICT_COMMIT,
-                                                 on_resolved, rq, &rq->error));
+        (void)admin_act_begin(rq, leader_resolve(ld, leader_now(ld), leader_wall(ld), &asked->id,
+                                                 VERDICT_COMMIT, on_resolved, rq, &rq->error));
 }
 
 static void note_unasked(void *arg, const struct leader_transaction *transaction)
@@ -89,6 +98,8 @@ int admin_resolve(struct admin_request *rq, struct tx_error *e)
         admin_audit_add(rq, "verdict", text);
         rc = parse_verdict(text, &verdict, e);
     }
+    if (rc == TX_OK)
+        rc = admin_keep_state(rq, &(struct resolution){id, verdict}, sizeof(struct resolution), e);
     if (rc != TX_OK)
         return rc;
     txid_format(&id, id_text);
@@ -104,7 +115,7 @@ int admin_resolve(struct admin_request *rq, struct tx_error *e)
         if (rc != TX_OK)
             return rc;
         rq->before_answer = commit_if_prepared;
-        return admin_ask_recollections(rq, &id, e);
+        return recollections_ask(rq, &id, e);
     }
     rc = leader_resolve(rq->with->leader, rq->now, rq->wall, &id, verdict, on_resolved, rq, e);
     if (rc == TX_EREFUSED)
@@ -128,13 +139,12 @@ static int begin_forget(struct admin_request *rq, const struct txid *id, struct 
 static void forget_if_scanned(struct admin_request *rq)
 {
     const char *unscanned = admin_find_unscanned(rq);
-    struct txid id;
+    const struct txid *id = rq->state;
 
     if (rq->error.code == TX_OK && unscanned != NULL)
         (void)leader_refuse_unscanned(rq->with->leader, unscanned, &rq->error);
-    cJSON_DeleteItemFromObjectCaseSensitive(rq->answer, "resources");
-    if (rq->error.code == TX_OK && txid_parse(json_text(rq->answer, "id"), &id))
-        (void)begin_forget(rq, &id, &rq->error);
+    if (rq->error.code == TX_OK)
+        (void)begin_forget(rq, id, &rq->error);
 }
 
 static void note_forced_commit(void *arg, const struct leader_transaction *t)
@@ -160,6 +170,9 @@ int admin_forget(struct admin_request *rq, struct tx_error *e)
     (void)leader_show(rq->with->leader, rq->now, rq->wall, &id, note_forced_commit, &is_forced_commit);
     if (!is_forced_commit || !leader_is_active(rq->with->leader))
         return begin_forget(rq, &id, e);
+    rc = admin_keep_state(rq, &id, sizeof id, e);
+    if (rc != TX_OK)
+        return rc;
     /* Scan first, because a database that has just returned may have a branch that no agent has reported. */
     rq->before_answer = forget_if_scanned;
     return admin_ask_scans(rq, e);

@@ -350,15 +350,14 @@ int admin_remove_resource(struct admin_request *rq, struct tx_error *e)
 static void accept_if_scanned(struct admin_request *rq)
 {
     struct leader *ld = rq->with->leader;
-    const char *name = json_text(rq->answer, "resource"), *why = json_string(rq->answer, "unanswered");
+    const char *name = rq->state;
+    const struct agent_reply *scan = rq->replies; /* NULL: the resource is not registered */
     char note[TEXT_LIMIT + 1], listing[ADMIN_LISTING_SIZE];
 
-    if (rq->error.code == TX_OK && why != NULL)
+    if (rq->error.code == TX_OK && scan != NULL && scan->answer == NULL)
         err_set(&rq->error, TX_EREFUSED,
-                "the prepared branches in %s cannot be listed: %s; see txadmin resource test %s", name, why,
-                name);
-    cJSON_DeleteItemFromObjectCaseSensitive(rq->answer, "unanswered");
-    cJSON_DeleteItemFromObjectCaseSensitive(rq->answer, "scan");
+                "the prepared branches in %s cannot be listed: %s; see txadmin resource test %s", name,
+                scan->problem, name);
     if (rq->error.code != TX_OK ||
         admin_act_begin(rq, leader_accept_resource(ld, leader_now(ld), leader_wall(ld), name, admin_act_done,
                                                    rq, &rq->error)) != TX_OK)
@@ -373,15 +372,17 @@ static void accept_if_scanned(struct admin_request *rq)
  * has just restarted, may not know them yet. So the agent scans first. */
 int admin_accept_resource(struct admin_request *rq, struct tx_error *e)
 {
-    struct admin_inspection q = {.question.kind = QUESTION_SCAN, .name = "scan", .into = rq->answer};
+    struct leader_inspection q = {.question.kind = QUESTION_SCAN};
     int rc = name_resource(rq, "accept_resource", &q.question.resource, e);
 
+    if (rc == TX_OK)
+        rc = admin_keep_state(rq, q.question.resource, strlen(q.question.resource) + 1, e);
     if (rc != TX_OK)
         return rc;
     rq->before_answer = accept_if_scanned;
     if (ledger_get_resource(leader_ledger(rq->with->leader), q.question.resource) == NULL)
         return TX_OK; /* the leader refuses it */
-    return admin_inspect(rq, &q, e);
+    return admin_ask_agent(rq, &q, e);
 }
 
 static int switch_drain(struct admin_request *rq, bool is_draining, struct tx_error *e)
@@ -433,7 +434,6 @@ int admin_abandon_resource(struct admin_request *rq, struct tx_error *e)
 struct test_walk {
     struct admin_request *request;
     const char *name;
-    cJSON *agents;
     struct tx_error *error;
     int rc;
 };
@@ -441,29 +441,23 @@ struct test_walk {
 static void test_agent(void *arg, const char *agent)
 {
     struct test_walk *w = arg;
-    struct admin_inspection q = {.question = {.kind = QUESTION_TEST, .resource = w->name},
-                                 .name = "tested",
-                                 .agent = agent,
-                                 .timeout_ms = TEST_MS};
+    const struct leader_inspection q = {
+        .question = {.kind = QUESTION_TEST, .resource = w->name}, .agent = agent, .timeout_ms = TEST_MS};
 
-    if (w->rc != TX_OK)
-        return;
-    q.into = cJSON_CreateObject();
-    cJSON_AddItemToArray(w->agents, q.into);
-    cJSON_AddStringToObject(q.into, "agent", agent);
-    w->rc = admin_inspect(w->request, &q, w->error);
+    if (w->rc == TX_OK)
+        w->rc = admin_ask_agent(w->request, &q, w->error);
 }
 
-/* Adds a failed check if the leader doubts the server. Only the leader knows which commits the server must
- * have. */
-static void add_commits_check(const struct leader *ld, const char *name, cJSON *checks)
+/* Adds a failed check, and returns true, if the leader doubts the server. Only the leader knows which commits
+ * the server must have. */
+static bool add_commits_check(const struct leader *ld, const char *name, cJSON *checks)
 {
     const char *problem = lineage_problem(ld, name);
     char text[TEXT_LIMIT + 64], remedy[NAME_LIMIT + 96];
     cJSON *check;
 
     if (!cJSON_IsArray(checks) || (problem == NULL && !lineage_is_pending(ld, name)))
-        return;
+        return false;
     if (problem == NULL) {
         snprintf(text, sizeof text, "the check of the server's commits has not ended");
         snprintf(remedy, sizeof remedy, "repeat this command; if that lasts, see txadmin doctor");
@@ -478,25 +472,36 @@ static void add_commits_check(const struct leader *ld, const char *name, cJSON *
     cJSON_AddStringToObject(check, "text", text);
     cJSON_AddStringToObject(check, "remedy", remedy);
     cJSON_AddItemToArray(checks, check);
+    return true;
 }
 
-static void count_failed_checks(struct admin_request *rq)
+/* An agent that sent no checks counts as one failure. */
+static uint64_t count_failed_checks(const cJSON *checks)
 {
-    const char *name = json_text(rq->answer, "resource");
-    const cJSON *agent, *check;
+    const cJSON *check;
+    uint64_t failed = cJSON_GetArraySize(checks) == 0;
+
+    cJSON_ArrayForEach(check, checks)
+    {
+        failed += !json_is_true(check, "ok");
+    }
+    return failed;
+}
+
+static void end_test(struct admin_request *rq)
+{
+    const char *name = rq->state;
+    cJSON *agents = cJSON_AddArrayToObject(rq->answer, "agents");
     uint64_t failed = 0;
 
-    cJSON_ArrayForEach(agent, json_member(rq->answer, "agents"))
-    {
-        const cJSON *tested = json_member(agent, "tested");
-        cJSON *checks = json_member(tested, "checks");
+    for (const struct agent_reply *r = rq->replies; r != NULL; r = r->next) {
+        cJSON *checks = json_member(r->answer, "checks"), *item = cJSON_CreateObject();
 
-        failed += cJSON_GetArraySize(checks) == 0;
-        add_commits_check(rq->with->leader, name, checks);
-        cJSON_ArrayForEach(check, checks)
-        {
-            failed += !json_is_true(check, "ok");
-        }
+        failed += count_failed_checks(checks);
+        failed += add_commits_check(rq->with->leader, name, checks);
+        cJSON_AddStringToObject(item, "agent", r->agent);
+        admin_add_reply(item, "tested", r);
+        cJSON_AddItemToArray(agents, item);
     }
     json_add_number(rq->answer, "failed", failed);
     rq->is_early =
@@ -532,14 +537,17 @@ int admin_test_resource(struct admin_request *rq, struct tx_error *e)
         rc = admin_await_agent(rq, w.name, e);
     if (rc == TX_OK && ledger_drain_state(leader_ledger(rq->with->leader), w.name) == DRAIN_DONE)
         rc = err_set(e, TX_EREFUSED, DRAIN_REFUSAL_TEXT, w.name, w.name);
+    if (rc == TX_OK)
+        rc = admin_keep_state(rq, w.name, strlen(w.name) + 1, e);
     if (rc != TX_OK)
         return rc;
     cJSON_AddStringToObject(rq->answer, "resource", w.name);
     lineage_request_check(rq->with->leader, w.name);
-    w.agents = cJSON_AddArrayToObject(rq->answer, "agents");
     leader_each_agent(rq->with->leader, rq->now, w.name, test_agent, &w);
-    if (w.rc == TX_OK && cJSON_GetArraySize(w.agents) == 0)
+    if (w.rc == TX_OK && rq->replies == NULL) {
+        cJSON_AddArrayToObject(rq->answer, "agents"); /* scripts get the list with this error too */
         return explain_missing_agent(rq, w.name, e);
-    rq->before_answer = count_failed_checks;
+    }
+    rq->before_answer = end_test;
     return w.rc;
 }

@@ -186,15 +186,9 @@ int admin_deadlocks(struct admin_request *rq, struct tx_error *e)
     return admin_list_end(&list, rq->answer, "deadlocks", e);
 }
 
-/* show: {id, brief} -> transaction, with advice (admin_advise()). Unless `brief` is true, each branch also has
- * "inspection" (its agent's answer) or "unanswered". A failure has "ask_history" if the history may have it. */
-
-static void take_transaction(void *arg, const struct leader_transaction *t)
-{
-    cJSON **out = arg;
-
-    *out = transaction_json(t);
-}
+/* show: {id, brief} -> transaction, with advice (admin_begin_advice()). Unless `brief` is true, each branch
+ * also has "inspection" (its agent's answer) or "unanswered". A failure has "ask_history" if the history may
+ * have it. */
 
 /* Sets an error that explains, from the ledger's status, why the leader cannot show the transaction. */
 static int nothing_known(struct admin_request *rq, const struct txid *id, struct tx_error *e)
@@ -243,42 +237,53 @@ static int nothing_known(struct admin_request *rq, const struct txid *id, struct
     }
 }
 
-static int inspect(struct admin_request *rq, const struct txid *id, cJSON *branch, struct tx_error *e)
+static void inspect_branches(struct admin_request *rq, const struct leader_transaction *t)
 {
-    const struct admin_inspection q = {
-        .question = {.kind = QUESTION_BRANCH,
-                     .resource = json_string(branch, "resource"),
-                     .id = *id,
-                     .branch = (uint16_t)json_number(json_member(branch, "branch"), 0)},
-        .name = "inspection",
-        .into = branch,
-    };
+    for (size_t i = 0; i < t->n_branches && rq->error.code == TX_OK; i++) {
+        const struct leader_inspection q = {.question = {.kind = QUESTION_BRANCH,
+                                                         .resource = t->branches[i].resource,
+                                                         .id = t->id,
+                                                         .branch = t->branches[i].number}};
 
-    return admin_inspect(rq, &q, e);
+        (void)admin_ask_agent(rq, &q, &rq->error);
+    }
+}
+
+static void end_show(struct admin_request *rq)
+{
+    const cJSON *branches = json_member(json_member(rq->answer, "transaction"), "branches");
+    int i = 0;
+
+    /* The branches were inspected in the order of the list. */
+    for (const struct agent_reply *r = rq->replies; r != NULL; r = r->next) {
+        if (r->kind == QUESTION_BRANCH)
+            admin_add_reply(cJSON_GetArrayItem(branches, i++), "inspection", r);
+    }
+    admin_end_advice(rq);
+}
+
+static void begin_show(void *request, const struct leader_transaction *t)
+{
+    struct admin_request *rq = request;
+    cJSON *transaction = transaction_json(t);
+
+    cJSON_AddItemToObject(rq->answer, "transaction", transaction);
+    if (t->is_incomplete)
+        add_unseen(rq, transaction);
+    rq->before_answer = end_show;
+    admin_begin_advice(rq, t);
+    if (!json_is_true(rq->question, "brief"))
+        inspect_branches(rq, t);
 }
 
 int admin_show(struct admin_request *rq, struct tx_error *e)
 {
-    struct leader *leader = rq->with->leader;
-    cJSON *transaction = NULL, *branch;
     struct txid id;
     int rc = admin_request_id(rq, &id, e);
 
     if (rc != TX_OK)
         return rc;
-    if (!leader_show(leader, rq->now, rq->wall, &id, take_transaction, &transaction))
+    if (!leader_show(rq->with->leader, rq->now, rq->wall, &id, begin_show, rq))
         return nothing_known(rq, &id, e);
-    cJSON_AddItemToObject(rq->answer, "transaction", transaction);
-    if (json_is_true(transaction, "incomplete"))
-        add_unseen(rq, transaction);
-    admin_advise(rq, &id);
-    rc = rq->error.code;
-    if (json_is_true(rq->question, "brief"))
-        return rc;
-    cJSON_ArrayForEach(branch, json_member(transaction, "branches"))
-    {
-        if (rc == TX_OK)
-            rc = inspect(rq, &id, branch, e);
-    }
-    return rc;
+    return rq->error.code;
 }

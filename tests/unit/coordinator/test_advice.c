@@ -1,4 +1,4 @@
-/* test_advice: every row of the advice table, and the conditions that select a row. */
+/* test_advice: every case of advice, and the conditions that select a row of its table. */
 #include <stdbool.h>
 #include <string.h>
 
@@ -223,6 +223,15 @@ static const struct row rows[] = {
      ADVICE_FORGET,
      "only its record is left",
      NULL},
+    {"not staged, and finished since the last scan",
+     {0},
+     {0},
+     {0},
+     0,
+     LONG_AGO,
+     ADVICE_NONE,
+     "no branch of it is prepared any more",
+     NULL},
     {"staged, finished, and its agents remember",
      {0, 0, VERDICT_COMMIT, 0},
      {0, 0, VERDICT_COMMIT, 0},
@@ -265,6 +274,7 @@ TEST(test_rows)
         struct advice out;
 
         advise(&c, &out);
+        assert_int_equal(out.basis, ADVICE_BY_EVIDENCE);
         if (out.action != r->action || strstr(out.reason, r->reason) == NULL ||
             (r->risk == NULL) != (out.risk == NULL) || (r->risk != NULL && strstr(out.risk, r->risk) == NULL))
             fail_msg("%s: %s, %s; %s", r->name, advice_action_name(out.action), out.reason,
@@ -316,6 +326,59 @@ TEST(test_the_history_proves_a_decision_only_for_the_branches_that_it_lists)
 
         advise_by_history(cases[i].verdict, "noon", cases[i].n_listed, cases[i].n_omitted, &advice);
         assert_int_equal(advice.action, cases[i].action);
+        assert_int_equal(advice.basis, ADVICE_BY_EVIDENCE);
         assert_non_null(strstr(advice.reason, cases[i].reason));
     }
+}
+
+static void assert_leader_advice(const struct advice *a, const char *action, const char *reason, bool has_risk)
+{
+    assert_string_equal(advice_action_name(a->action), action);
+    assert_int_equal(a->basis, ADVICE_BY_LEADER);
+    assert_non_null(strstr(a->reason, reason));
+    assert_int_equal(a->risk != NULL, has_risk);
+}
+
+TEST(test_the_leader_advises_unless_the_decision_is_lost)
+{
+    struct advice_standing s = {.next = "waits for the client"};
+    struct advice advice;
+
+    assert_true(advise_by_standing(&s, &advice));
+    assert_leader_advice(&advice, "wait", s.next, false);
+
+    s.is_decided = true;
+    assert_true(advise_by_standing(&s, &advice));
+    assert_leader_advice(&advice, "none", s.next, false);
+
+    s.is_left_to_operator = true;
+    assert_false(advise_by_standing(&s, &advice));
+
+    s.has_returned_branch = true;
+    assert_true(advise_by_standing(&s, &advice));
+    assert_leader_advice(&advice, "look", "was given up", true);
+}
+
+TEST(test_agents_are_not_asked_if_they_can_prove_nothing)
+{
+    struct advice_obstacles o = {0};
+    struct advice advice;
+
+    assert_false(advise_by_obstacles(&o, &advice));
+
+    o.is_foreign = true;
+    assert_true(advise_by_obstacles(&o, &advice));
+    assert_leader_advice(&advice, "look", "never issued its session", true);
+
+    o.has_unprovable_branch = true;
+    assert_true(advise_by_obstacles(&o, &advice));
+    assert_leader_advice(&advice, "look", "messages in the broker", true);
+}
+
+TEST(test_only_the_callers_own_branches_have_a_bit)
+{
+    assert_int_equal(advice_branch_bit(0), 0);
+    assert_int_equal(advice_branch_bit(1), FIRST);
+    assert_int_equal(advice_branch_bit(BRANCH_LIMIT), UINT64_C(1) << (BRANCH_LIMIT - 1));
+    assert_int_equal(advice_branch_bit(BRANCH_LIMIT + 1), 0);
 }
