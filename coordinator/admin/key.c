@@ -130,15 +130,11 @@ static void describe_added_key(struct admin_request *rq, const struct ledger_key
 static void on_key_added(void *arg, int rc, enum verdict decision)
 {
     struct admin_request *rq = arg;
-    const char *text = json_string(rq->answer, "key");
-    const char *name = json_string(rq->answer, "name");
-    const struct ledger_key *k = NULL;
-    uint8_t key[KEY_SIZE];
+    const struct key_entry *entry = rq->state;
+    const struct ledger_key *k = ledger_get_key(leader_ledger(rq->with->leader), entry->key);
 
     (void)decision;
-    if (key_parse(text, key))
-        k = ledger_get_key(leader_ledger(rq->with->leader), key);
-    if (rc == TX_OK && (k == NULL || k->revoked || strcmp(k->name, name) != 0))
+    if (rc == TX_OK && (k == NULL || k->revoked || strcmp(k->name, entry->name) != 0))
         err_set(&rq->error, TX_EREFUSED, "somebody else changed the keys meanwhile; see txadmin key list");
     else if (rc == TX_OK)
         describe_added_key(rq, k);
@@ -177,6 +173,8 @@ int admin_key_add(struct admin_request *rq, struct tx_error *e)
     if (rc == TX_OK)
         rc = add_answer_text(rq, "resources", entry.grant, e);
     if (rc == TX_OK)
+        rc = admin_keep_state(rq, &entry, sizeof entry, e);
+    if (rc == TX_OK)
         rc = leader_add_key(rq->with->leader, rq->now, rq->wall, &entry, on_key_added, rq, e);
     rq->is_in_effect = rc == TX_EREFUSED && leader_has_key(rq->with->leader, &entry);
     if (rq->is_in_effect)
@@ -189,8 +187,8 @@ int admin_key_add(struct admin_request *rq, struct tx_error *e)
 
 static const char *find_grant(const struct admin_request *rq)
 {
-    const struct ledger_key *k =
-        ledger_get_named_key(leader_ledger(rq->with->leader), json_text(rq->answer, "name"));
+    const char *name = rq->state;
+    const struct ledger_key *k = ledger_get_named_key(leader_ledger(rq->with->leader), name);
 
     return k != NULL ? k->statements.allowed : "";
 }
@@ -216,6 +214,8 @@ static int change_grant(struct admin_request *rq, const char *command, enum gran
         return TX_EINVAL;
     admin_audit_add(rq, "statements", resources);
     rc = admin_act_describe(rq, command, "name", name, e);
+    if (rc == TX_OK)
+        rc = admin_keep_state(rq, name, strlen(name) + 1, e);
     if (rc == TX_OK)
         rc = leader_change_grant(rq->with->leader, rq->now, rq->wall, name, change, resources, on_grant_changed,
                                  rq, e);

@@ -198,7 +198,7 @@ static bool is_half_replaced(const struct group *g, const struct replog_newcomer
 static void on_node_added(void *arg, int rc, const char *why)
 {
     struct admin_request *rq = arg;
-    uint64_t id = json_number(json_member(rq->answer, "node"), 0);
+    uint64_t id = *(const uint64_t *)rq->state;
     const char *refusal = rc == TX_ETIMEOUT ? group_refusal(rq->with->group, id) : "";
     struct tx_error e;
 
@@ -280,6 +280,8 @@ int admin_node_add(struct admin_request *rq, struct tx_error *e)
             new.replaces = 0;
         rc = check_node_addition(rq, &new, e);
     }
+    if (rc == TX_OK)
+        rc = admin_keep_state(rq, &new.id, sizeof new.id, e);
     if (rc != TX_OK)
         return rc;
     change_begin(rq, "node_add", new.id);

@@ -17,12 +17,17 @@ enum {
 
 /* resources: {limit, after} -> one page of resources */
 
+struct resource_item {
+    char name[NAME_LIMIT + 1];
+    cJSON *json; /* owned until it is added to the list */
+};
+
 /* Collects the resources whose name follows `after`, to sort them by name: the ledger has them in the order of
  * registration. */
 struct resource_items {
     const struct admin_request *request;
     const char *after;
-    cJSON **items; /* owned until they are added to the list */
+    struct resource_item *items;
     size_t n, cap;
     bool failed;
 };
@@ -103,7 +108,7 @@ static cJSON *resource_json(const struct admin_request *rq, const struct leader_
 static bool collect_resource_item(void *arg, const struct leader_resource *r)
 {
     struct resource_items *all = arg;
-    cJSON **more;
+    struct resource_item *more, *item;
 
     if (all->after != NULL && strcmp(r->name, all->after) <= 0)
         return true;
@@ -115,29 +120,30 @@ static bool collect_resource_item(void *arg, const struct leader_resource *r)
         all->items = more;
         all->cap = all->cap * 2 + 64;
     }
-    all->items[all->n++] = resource_json(all->request, r);
+    item = &all->items[all->n++];
+    snprintf(item->name, sizeof item->name, "%s", r->name);
+    item->json = resource_json(all->request, r);
     return true;
 }
 
 static int compare_resources(const void *a, const void *b)
 {
-    return strcmp(json_text(*(cJSON *const *)a, "resource"), json_text(*(cJSON *const *)b, "resource"));
+    const struct resource_item *first = a, *second = b;
+
+    return strcmp(first->name, second->name);
 }
 
 int admin_resources(struct admin_request *rq, struct tx_error *e)
 {
     struct resource_items all = {.request = rq, .after = json_string(rq->question, "after")};
     struct admin_list list;
-    char key[NAME_LIMIT + 1];
 
     leader_each_resource(rq->with->leader, rq->now, collect_resource_item, &all);
     if (all.n > 0)
         qsort(all.items, all.n, sizeof *all.items, compare_resources);
     admin_list_init(&list, rq);
-    for (size_t i = 0; i < all.n; i++) {
-        snprintf(key, sizeof key, "%s", json_text(all.items[i], "resource"));
-        (void)admin_list_add(&list, all.items[i], key);
-    }
+    for (size_t i = 0; i < all.n; i++)
+        (void)admin_list_add(&list, all.items[i].json, all.items[i].name);
     free(all.items);
     if (admin_list_end(&list, rq->answer, "resources", e) != TX_OK || all.failed)
         return err_set(e, TX_ENOMEM, "no memory for the answer");
@@ -173,20 +179,26 @@ static int check_settings(const char *settings, struct tx_error *e)
     return TX_OK;
 }
 
+/* The request's state: a copy of its struct leader_declaration. */
+struct declared {
+    char name[NAME_LIMIT + 1];
+    char kind[NAME_LIMIT + 1]; /* "" for alter_resource */
+    char settings[SETTINGS_LIMIT + 1];
+};
+
 /* Checks in the ledger that the change took effect. Another operator's change may have come first. */
 static void on_declared(void *arg, int rc, enum verdict decision)
 {
     struct admin_request *rq = arg;
-    const char *name = json_string(rq->answer, "resource");
-    const char *settings = json_string(rq->answer, "settings");
-    const char *kind = json_string(rq->answer, "kind"); /* NULL for alter_resource */
-    const struct ledger_resource *r = ledger_get_resource(leader_ledger(rq->with->leader), name);
+    const struct declared *d = rq->state;
+    const struct ledger_resource *r = ledger_get_resource(leader_ledger(rq->with->leader), d->name);
+    bool has_kind = *d->kind != '\0';
 
     (void)decision;
     if (rc == TX_OK &&
-        (r == NULL || strcmp(r->settings, settings) != 0 || (kind != NULL && strcmp(r->kind, kind) != 0)))
+        (r == NULL || strcmp(r->settings, d->settings) != 0 || (has_kind && strcmp(r->kind, d->kind) != 0)))
         err_set(&rq->error, TX_EREFUSED, "somebody else changed it meanwhile; see txadmin resource list");
-    else if (r != NULL && kind == NULL)
+    else if (r != NULL && !has_kind)
         admin_add_text(rq->answer, "kind", r->kind);
     admin_act_end(rq, rc);
 }
@@ -204,6 +216,16 @@ static void warn_local(struct admin_request *rq, const char *name)
              "--serve %s instead of --resource.%s",
              agent, name, name);
     cJSON_AddStringToObject(rq->answer, "note", text);
+}
+
+static int keep_declaration(struct admin_request *rq, const struct leader_declaration *d, struct tx_error *e)
+{
+    struct declared copy = {0};
+
+    snprintf(copy.name, sizeof copy.name, "%s", d->name);
+    snprintf(copy.kind, sizeof copy.kind, "%s", d->kind != NULL ? d->kind : "");
+    snprintf(copy.settings, sizeof copy.settings, "%s", d->settings);
+    return admin_keep_state(rq, &copy, sizeof copy, e);
 }
 
 static int declare(struct admin_request *rq, const char *command, struct leader_declaration *d,
@@ -224,9 +246,9 @@ static int declare(struct admin_request *rq, const char *command, struct leader_
     if (d->kind != NULL)
         admin_audit_add(rq, "kind", d->kind);
     admin_audit_add(rq, "settings", d->settings);
-    return cJSON_AddStringToObject(rq->answer, "settings", d->settings) != NULL
-               ? TX_OK
-               : err_set(e, TX_ENOMEM, "no memory for the answer");
+    if (cJSON_AddStringToObject(rq->answer, "settings", d->settings) == NULL)
+        return err_set(e, TX_ENOMEM, "no memory for the answer");
+    return keep_declaration(rq, d, e);
 }
 
 /* Kinds of the resources that are up, separated by commas. */
