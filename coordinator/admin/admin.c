@@ -16,51 +16,55 @@ enum { READING = ROLE_OPERATOR | ROLE_OBSERVER, ACTING = ROLE_OPERATOR };
 enum { CHANGING = WAIT_LOG | WAIT_OUTCOME };
 
 const struct admin_command admin_commands[] = {
-    {"status", admin_status, false, READING, "see the status", NULL, 0},
-    {"transactions", admin_transactions, true, READING, "list transactions", NULL, WAIT_AGENTS},
-    {"show", admin_show, true, READING, "see a transaction", NULL, WAIT_AGENTS | WAIT_SCANS},
-    {"history", admin_history, false, READING, "read the history", NULL, WAIT_LEADER | WAIT_REDIRECT},
-    {"missing", admin_missing, true, READING, "list missing transactions", NULL, WAIT_AGENTS},
-    {"deadlocks", admin_deadlocks, true, READING, "list deadlocks", NULL, 0},
-    {"look", admin_scan, true, READING, "request a scan for prepared branches", NULL, WAIT_AGENTS},
-    {"resources", admin_resources, true, READING, "list resources", NULL, WAIT_AGENTS},
-    {"add_resource", admin_add_resource, true, ACTING, "add a resource", "name", WAIT_LOG},
-    {"alter_resource", admin_alter_resource, true, ACTING, "alter a resource", "name", WAIT_LOG},
-    {"remove_resource", admin_remove_resource, true, ACTING, "remove a resource", "name", WAIT_LOG},
-    {"accept_resource", admin_accept_resource, true, ACTING, "accept a resource's server", "name", WAIT_LOG},
-    {"drain_resource", admin_drain_resource, true, ACTING, "drain a resource", "name", CHANGING | WAIT_NODES},
-    {"resume_resource", admin_resume_resource, true, ACTING, "resume a resource", "name",
+    {"status", admin_status, BY_ANY_NODE, READING, "see the status", NULL, 0},
+    {"transactions", admin_transactions, BY_LEADER, READING, "list transactions", NULL, WAIT_AGENTS},
+    {"show", admin_show, BY_LEADER, READING, "see a transaction", NULL, WAIT_AGENTS | WAIT_SCANS},
+    {"history", admin_history, BY_ANY_NODE, READING, "read the history", NULL, WAIT_LEADER | WAIT_REDIRECT},
+    {"missing", admin_missing, BY_LEADER, READING, "list missing transactions", NULL, WAIT_AGENTS},
+    {"deadlocks", admin_deadlocks, BY_LEADER, READING, "list deadlocks", NULL, 0},
+    {"look", admin_scan, BY_LEADER, READING, "request a scan for prepared branches", NULL, WAIT_AGENTS},
+    {"resources", admin_resources, BY_LEADER, READING, "list resources", NULL, WAIT_AGENTS},
+    {"add_resource", admin_add_resource, BY_LEADER, ACTING, "add a resource", "name", WAIT_LOG},
+    {"alter_resource", admin_alter_resource, BY_LEADER, ACTING, "alter a resource", "name", WAIT_LOG},
+    {"remove_resource", admin_remove_resource, BY_LEADER, ACTING, "remove a resource", "name", WAIT_LOG},
+    {"accept_resource", admin_accept_resource, BY_LEADER, ACTING, "accept a resource's server", "name",
+     WAIT_LOG},
+    {"drain_resource", admin_drain_resource, BY_LEADER, ACTING, "drain a resource", "name",
      CHANGING | WAIT_NODES},
-    {"abandon_resource", admin_abandon_resource, true, ACTING, "abandon a resource's branches", "name",
+    {"resume_resource", admin_resume_resource, BY_LEADER, ACTING, "resume a resource", "name",
      CHANGING | WAIT_NODES},
-    {"test_resource", admin_test_resource, true, ACTING, "test a resource", "name", 0},
-    {"sessions", admin_sessions, true, READING, "list sessions", NULL, 0},
-    {"resolve", admin_resolve, true, ACTING, "resolve a transaction", "id", CHANGING | WAIT_SCANS},
-    {"forget", admin_forget, true, ACTING, "forget a heuristic outcome", "id", CHANGING},
-    {"locks", admin_locks, true, READING, "list locks", NULL, 0},
-    {"unlock", admin_unlock, true, ACTING, "break a lock", "name", CHANGING},
-    {"doctor", admin_doctor, false, READING, "run doctor", NULL, WAIT_LEADER | WAIT_AGENTS},
-    {"doctor_page", admin_doctor_page, true, READING, "run doctor", NULL, WAIT_AGENTS},
-    {"backup", admin_backup, true, ACTING, "make a backup", NULL, 0},
-    {"salvage", admin_salvage, false, ACTING, "salvage a node's log", NULL, 0},
-    {"confirm_restore", admin_confirm_restore, true, ACTING, "confirm a restore", NULL, WAIT_LOG | WAIT_NODES},
-    {"confirm_restart", admin_confirm_restart, true, ACTING, "confirm a restart", NULL, 0},
-    {"point_create", admin_point_create, true, ACTING, "create a restore point", "name", WAIT_LOG},
-    {"point_ledger", admin_point_ledger, true, ACTING, "fetch a restore point's ledger", NULL, 0},
-    {"snapshot_open", admin_snapshot_open, true, ACTING, "take a snapshot", NULL, WAIT_LOG},
-    {"snapshot_keep", admin_snapshot_keep, true, ACTING, "keep a snapshot open", "target", 0},
-    {"snapshot_close", admin_snapshot_close, true, ACTING, "close a snapshot", "target", 0},
-    {"nodes", admin_nodes, false, READING, "list nodes", NULL, 0},
-    {"node_init", admin_node_init, false, ACTING, "create a group", NULL, 0},
-    {"node_add", admin_node_add, true, ACTING, "add a node", "node", CHANGING | WAIT_NODES},
-    {"node_remove", admin_node_remove, true, ACTING, "remove a node", "node", CHANGING | WAIT_NODES},
-    {"node_transfer", admin_node_transfer, true, ACTING, "transfer leadership", "node", CHANGING | WAIT_NODES},
-    {"keys", admin_keys, true, READING, "list keys", NULL, 0},
-    {"key_add", admin_key_add, true, ACTING, "add a key", "name", CHANGING | WAIT_NODES},
-    {"key_grant", admin_key_grant, true, ACTING, "grant statements", "name", CHANGING | WAIT_NODES},
-    {"key_withdraw", admin_key_withdraw, true, ACTING, "withdraw a grant", "name", CHANGING | WAIT_NODES},
-    {"key_untold", admin_key_untold, true, READING, "ask who has received a key", NULL, 0},
-    {"key_revoke", admin_key_revoke, true, ACTING, "revoke a key", "key", CHANGING | WAIT_NODES},
+    {"abandon_resource", admin_abandon_resource, BY_LEADER, ACTING, "abandon a resource's branches", "name",
+     CHANGING | WAIT_NODES},
+    {"test_resource", admin_test_resource, BY_LEADER, ACTING, "test a resource", "name", 0},
+    {"sessions", admin_sessions, BY_LEADER, READING, "list sessions", NULL, 0},
+    {"resolve", admin_resolve, BY_LEADER, ACTING, "resolve a transaction", "id", CHANGING | WAIT_SCANS},
+    {"forget", admin_forget, BY_LEADER, ACTING, "forget a heuristic outcome", "id", CHANGING},
+    {"locks", admin_locks, BY_LEADER, READING, "list locks", NULL, 0},
+    {"unlock", admin_unlock, BY_LEADER, ACTING, "break a lock", "name", CHANGING},
+    {"doctor", admin_doctor, BY_ANY_NODE, READING, "run doctor", NULL, WAIT_LEADER | WAIT_AGENTS},
+    {"doctor_page", admin_doctor_page, BY_LEADER, READING, "run doctor", NULL, WAIT_AGENTS},
+    {"backup", admin_backup, BY_LEADER, ACTING, "make a backup", NULL, 0},
+    {"salvage", admin_salvage, BY_ANY_NODE, ACTING, "salvage a node's log", NULL, 0},
+    {"confirm_restore", admin_confirm_restore, BY_LEADER, ACTING, "confirm a restore", NULL,
+     WAIT_LOG | WAIT_NODES},
+    {"confirm_restart", admin_confirm_restart, BY_LEADER, ACTING, "confirm a restart", NULL, 0},
+    {"point_create", admin_point_create, BY_LEADER, ACTING, "create a restore point", "name", WAIT_LOG},
+    {"point_ledger", admin_point_ledger, BY_LEADER, ACTING, "fetch a restore point's ledger", NULL, 0},
+    {"snapshot_open", admin_snapshot_open, BY_LEADER, ACTING, "take a snapshot", NULL, WAIT_LOG},
+    {"snapshot_keep", admin_snapshot_keep, BY_LEADER, ACTING, "keep a snapshot open", "target", 0},
+    {"snapshot_close", admin_snapshot_close, BY_LEADER, ACTING, "close a snapshot", "target", 0},
+    {"nodes", admin_nodes, BY_ANY_NODE, READING, "list nodes", NULL, 0},
+    {"node_init", admin_node_init, BY_ANY_NODE, ACTING, "create a group", NULL, 0},
+    {"node_add", admin_node_add, BY_LEADER, ACTING, "add a node", "node", CHANGING | WAIT_NODES},
+    {"node_remove", admin_node_remove, BY_LEADER, ACTING, "remove a node", "node", CHANGING | WAIT_NODES},
+    {"node_transfer", admin_node_transfer, BY_LEADER, ACTING, "transfer leadership", "node",
+     CHANGING | WAIT_NODES},
+    {"keys", admin_keys, BY_LEADER, READING, "list keys", NULL, 0},
+    {"key_add", admin_key_add, BY_LEADER, ACTING, "add a key", "name", CHANGING | WAIT_NODES},
+    {"key_grant", admin_key_grant, BY_LEADER, ACTING, "grant statements", "name", CHANGING | WAIT_NODES},
+    {"key_withdraw", admin_key_withdraw, BY_LEADER, ACTING, "withdraw a grant", "name", CHANGING | WAIT_NODES},
+    {"key_untold", admin_key_untold, BY_LEADER, READING, "ask who has received a key", NULL, 0},
+    {"key_revoke", admin_key_revoke, BY_LEADER, ACTING, "revoke a key", "key", CHANGING | WAIT_NODES},
 };
 const size_t admin_command_count = sizeof admin_commands / sizeof *admin_commands;
 
@@ -100,8 +104,11 @@ static int run_unknown(struct admin_request *rq, struct tx_error *e)
 /* Never returns NULL: for an unknown name it returns a command that answers with an error. */
 static const struct admin_command *admin_command_find(const cJSON *question)
 {
-    static const struct admin_command unknown = {"unknown",      run_unknown, false, READING,
-                                                 "ask anything", NULL,        0};
+    static const struct admin_command unknown = {.name = "unknown",
+                                                 .run = run_unknown,
+                                                 .answerer = BY_ANY_NODE,
+                                                 .roles = READING,
+                                                 .act = "ask anything"};
     const char *name = json_string(question, "verb");
 
     for (size_t i = 0; name != NULL && i < admin_command_count; i++) {
@@ -223,7 +230,7 @@ static void run_request(struct admin_request *rq)
 
 static bool needs_leader(const struct admin_request *rq)
 {
-    return rq->command->by_leader ||
+    return rq->command->answerer == BY_LEADER ||
            ((rq->command->waits & WAIT_REDIRECT) != 0 && *leader_address(rq->with->leader) != '\0');
 }
 

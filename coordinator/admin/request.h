@@ -54,10 +54,12 @@ enum admin_wait {
     WAIT_REDIRECT = 1 << 6, /* a follower may be behind, so it answers only if it knows no leader */
 };
 
+enum admin_answerer { BY_LEADER, BY_ANY_NODE };
+
 struct admin_command {
     const char *name;
     admin_run run;
-    bool by_leader;      /* only the leader can answer */
+    enum admin_answerer answerer;
     unsigned roles;      /* the sender needs one of these roles; see also admin_request_is_act() */
     const char *act;     /* the action, as a denial names it: "add a node" in "may not add a node" */
     const char *subject; /* field of the question that names what a change acts on; NULL: none */
