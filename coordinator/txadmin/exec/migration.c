@@ -8,7 +8,20 @@
 #include <string.h>
 #include <sys/param.h>
 
-/* What a statement does */
+/* Reading a statement */
+
+/* Returns whether the tokens from `t` on are these words. `words` ends with NULL, and "?" matches any token.
+ * The words must not reach beyond the piece's head. */
+static bool matches(const struct token *t, const char *const *words)
+{
+    for (; *words != NULL; words++, t++) {
+        if (strcmp(*words, "?") != 0 && !token_is(t, *words))
+            return false;
+    }
+    return true;
+}
+
+#define MATCHES(t, ...) matches(t, (const char *const[]){__VA_ARGS__, NULL})
 
 static bool mentions(const struct piece *p, const char *word)
 {
@@ -21,50 +34,94 @@ static bool mentions(const struct piece *p, const char *word)
     return false;
 }
 
+/* Returns the token after a transaction command's first word and its optional WORK or TRANSACTION. */
+static const struct token *skip_verb(const struct token *head)
+{
+    const struct token *second = &head[1];
+
+    return TOKEN_IS_ANY(second, "WORK", "TRANSACTION") ? &head[2] : second;
+}
+
+/* Returns the setting's name in a SET or RESET, which follows the optional LOCAL or SESSION. */
+static const struct token *find_setting(const struct token *head)
+{
+    const struct token *second = &head[1];
+
+    return TOKEN_IS_ANY(second, "LOCAL", "SESSION") ? &head[2] : second;
+}
+
 static bool is_begin(const struct token *head)
 {
-    return token_is(head, "BEGIN") || (token_is(head, "START") && token_is(head + 1, "TRANSACTION"));
+    return token_is(head, "BEGIN") || MATCHES(head, "START", "TRANSACTION");
+}
+
+/* What a statement does */
+
+static bool names_search_path(const struct piece *p, const struct token *setting)
+{
+    return token_is(setting, "SEARCH_PATH") ||
+           (setting->kind == TOKEN_QUOTED && mentions(p, "\"search_path\""));
+}
+
+static enum migration_path find_path_change_of_set(const struct piece *p)
+{
+    const struct token *setting = find_setting(p->head);
+
+    if (token_is(setting, "SCHEMA"))
+        return MIGRATION_PATH_SET;
+    if (!names_search_path(p, setting))
+        return MIGRATION_PATH_UNUSED;
+    if (MATCHES(setting, "?", "?", "DEFAULT")) /* search_path TO DEFAULT, or with = */
+        return MIGRATION_PATH_RESET;
+    if (MATCHES(setting, "?", "FROM")) /* search_path FROM CURRENT */
+        return MIGRATION_PATH_UNUSED;
+    return MIGRATION_PATH_SET;
 }
 
 static enum migration_path find_path_change(const struct piece *p)
 {
-    const struct token *name = &p->head[TOKEN_IS_ANY(&p->head[1], "LOCAL", "SESSION") ? 2 : 1];
-    bool is_path =
-        token_is(name, "SEARCH_PATH") || (name->kind == TOKEN_QUOTED && mentions(p, "\"search_path\""));
+    if (token_is(p->head, "SET"))
+        return find_path_change_of_set(p);
+    if (token_is(p->head, "RESET")) {
+        const struct token *setting = find_setting(p->head);
 
-    if (token_is(&p->head[0], "RESET"))
-        return is_path || token_is(name, "ALL") ? MIGRATION_PATH_RESET : MIGRATION_PATH_UNUSED;
-    if (token_is(&p->head[0], "SELECT") && mentions(p, "set_config('search_path', '"))
+        return names_search_path(p, setting) || token_is(setting, "ALL") ? MIGRATION_PATH_RESET
+                                                                         : MIGRATION_PATH_UNUSED;
+    }
+    if (token_is(p->head, "SELECT") && mentions(p, "set_config('search_path', '"))
         return MIGRATION_PATH_SET; /* as pg_dump does */
-    if (!token_is(&p->head[0], "SET"))
-        return is_begin(p->head) ? MIGRATION_PATH_UNUSED : MIGRATION_PATH_USED;
-    if (is_path && token_is(name + 2, "DEFAULT"))
-        return MIGRATION_PATH_RESET;
-    return (is_path && !token_is(name + 1, "FROM")) || token_is(name, "SCHEMA") ? MIGRATION_PATH_SET
-                                                                                : MIGRATION_PATH_UNUSED;
+    return is_begin(p->head) ? MIGRATION_PATH_UNUSED : MIGRATION_PATH_USED;
 }
 
 static bool changes_session(const struct piece *p)
 {
-    if (!TOKEN_IS_ANY(&p->head[0], "SET", "RESET", "SELECT", "DO"))
+    if (MATCHES(p->head, "SET", "NAMES") || MATCHES(p->head, "SET", "?", "NAMES"))
+        return true;
+    if (!TOKEN_IS_ANY(p->head, "SET", "RESET", "SELECT", "DO"))
         return false;
     return mentions(p, "standard_conforming_strings") || mentions(p, "client_encoding") ||
-           mentions(p, "idle_in_transaction_session_timeout") ||
-           (token_is(&p->head[0], "SET") && (token_is(&p->head[1], "NAMES") || token_is(&p->head[2], "NAMES")));
+           mentions(p, "idle_in_transaction_session_timeout");
+}
+
+static bool sets_transaction_defaults(const struct piece *p)
+{
+    return MATCHES(p->head, "SET", "?", "CHARACTERISTICS") ||
+           (token_is(p->head, "SET") && mentions(p, "default_transaction_isolation"));
 }
 
 static void note_statement(struct migration *m, const struct migration_statement *s)
 {
     const struct token *head = s->piece.head;
 
-    m->has_savepoint |= token_is(head, "SAVEPOINT");
-    m->may_undo_session |= m->has_savepoint && s->changes_session;
-    m->has_large_objects |= token_is(head + 1, "PG_CATALOG") && token_is(head + 3, "LO_OPEN");
-    if (!token_is(head, "SET"))
-        return;
-    if (token_is(head + 1, "LOCAL") && m->set_local_line == 0)
+    if (token_is(head, "SAVEPOINT"))
+        m->has_savepoint = true;
+    if (m->has_savepoint && s->changes_session)
+        m->may_undo_session = true;
+    if (MATCHES(head, "?", "PG_CATALOG", "?", "LO_OPEN")) /* pg_dump's SELECT pg_catalog.lo_open(…) */
+        m->has_large_objects = true;
+    if (MATCHES(head, "SET", "LOCAL") && m->set_local_line == 0)
         m->set_local_line = head->line;
-    if (token_is(head + 2, "CHARACTERISTICS") || mentions(&s->piece, "default_transaction_isolation"))
+    if (sets_transaction_defaults(&s->piece))
         m->defaults_line = head->line;
 }
 
@@ -81,30 +138,38 @@ static void describe(const struct migration *m, struct migration_statement *s)
 
 /* Transaction commands */
 
-/* Returns the token after a command's first word and its optional WORK or TRANSACTION. */
-static const struct token *skip_verb(const struct token *head)
-{
-    return head + (TOKEN_IS_ANY(head + 1, "WORK", "TRANSACTION") ? 2 : 1);
-}
-
 static bool is_plain_commit(const struct token *head)
 {
     const struct token *t = skip_verb(head);
 
-    if (token_is(t, "AND")) {
-        t += token_is(t + 1, "NO") ? 2 : 1;
-        if (!token_is(t++, "CHAIN"))
-            return false;
-    }
+    if (MATCHES(t, "AND", "CHAIN"))
+        t += 2;
+    else if (MATCHES(t, "AND", "NO", "CHAIN"))
+        t += 3;
     return t->kind == TOKEN_END;
+}
+
+static bool is_two_phase_command(const struct token *head)
+{
+    /* Without the quoted name, PREPARE TRANSACTION prepares a statement that is called "transaction". */
+    if (MATCHES(head, "PREPARE", "TRANSACTION"))
+        return skip_verb(head)->kind == TOKEN_QUOTED;
+    return MATCHES(head, "COMMIT", "PREPARED") || MATCHES(head, "ROLLBACK", "PREPARED");
+}
+
+static bool changes_timeout(const struct token *head)
+{
+    return TOKEN_IS_ANY(head, "SET", "RESET") &&
+           (MATCHES(head, "?", "LOCK_TIMEOUT") || MATCHES(head, "?", "STATEMENT_TIMEOUT"));
 }
 
 static const char *find_refusal(const struct piece *p)
 {
     const struct token *head = p->head;
 
-    if ((TOKEN_IS_ANY(head, "COMMIT", "ROLLBACK") && token_is(head + 1, "PREPARED")) ||
-        (token_is(head, "PREPARE") && token_is(head + 1, "TRANSACTION") && head[2].kind == TOKEN_QUOTED))
+    if (p->is_unclosed)
+        return "the script ends inside this statement. Close its quote, comment or parenthesis";
+    if (is_two_phase_command(head))
         return "txadmin prepares and finishes the transaction itself. Remove this statement";
     if (token_is(head, "ABORT") || (token_is(head, "ROLLBACK") && !token_is(skip_verb(head), "TO")))
         return "ROLLBACK would undo the whole transaction. Remove it and use --dry-run, or use a savepoint";
@@ -130,19 +195,24 @@ static bool take_begin(struct migration *m, struct migration_statement *s)
     return true;
 }
 
+static void take_commit(struct migration *m, unsigned line)
+{
+    if (!m->has_large_objects)
+        m->commit_line = line;
+    m->begin_line = 0;
+    m->has_large_objects = false;
+}
+
+/* Sets *runs if the statement goes to the server. */
 static int take_statement(struct migration *m, struct migration_statement *s, bool *runs, struct tx_error *e)
 {
     const struct token *head = s->piece.head;
     const char *refusal = find_refusal(&s->piece);
 
-    if (s->piece.is_unclosed)
-        refusal = "the script ends inside this statement. Close its quote, comment or parenthesis";
     if (refusal != NULL)
         return err_set(e, TX_EINVAL, "line %u: %s", head->line, refusal);
     if (TOKEN_IS_ANY(head, "COMMIT", "END")) {
-        m->begin_line = 0;
-        m->commit_line = m->has_large_objects ? m->commit_line : head->line;
-        m->has_large_objects = false;
+        take_commit(m, head->line);
         return TX_OK;
     }
     if (is_begin(head) && m->defaults_line != 0)
@@ -151,9 +221,8 @@ static int take_statement(struct migration *m, struct migration_statement *s, bo
                        m->defaults_line);
     if (is_begin(head) && !take_begin(m, s))
         return TX_OK;
-    /* Allow no other setting, because it could change what a deferred trigger does. */
-    if (m->commit_line != 0 &&
-        !(TOKEN_IS_ANY(head, "SET", "RESET") && TOKEN_IS_ANY(head + 1, "LOCK_TIMEOUT", "STATEMENT_TIMEOUT")))
+    /* After a COMMIT, allow only a timeout. Another setting could change what a deferred trigger does. */
+    if (m->commit_line != 0 && !changes_timeout(head))
         return err_set(
             e, TX_EINVAL,
             "line %u: this work follows the COMMIT in line %u, but all would commit together. Remove "
@@ -266,6 +335,7 @@ int migration_check(const char *script, enum migration_strings strings, size_t *
         m.lexer.is_ambiguous = false;
         rc = migration_next(&m, &s, &refusal);
         if (m.lexer.is_ambiguous && strings == MIGRATION_STRINGS_UNKNOWN) {
+            /* Only the server knows where this statement ends, so estimate the rest by its semicolons. */
             for (; *rest != '\0'; rest++)
                 *n_statements += *rest == ';';
             return TX_OK;

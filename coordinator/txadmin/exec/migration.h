@@ -7,15 +7,27 @@
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 
-/* A place in a script. It may be copied. Each line is 0 until such a piece has been passed. */
+/* A place in a script. It may be copied. Each line number is 0 until the script has passed such a piece. */
 struct migration {
     struct lexer lexer;
     struct parts parts;
-    unsigned begin_line; /* of a BEGIN without a COMMIT so far */
-    unsigned commit_line, down_line, no_transaction_line, variables_line, set_local_line;
-    unsigned defaults_line; /* sets the modes of later transactions */
-    bool has_large_objects; /* the open BEGIN is the one that pg_dump puts around them */
-    bool has_savepoint, may_undo_session;
+
+    /* The script's own transaction commands */
+    unsigned begin_line;    /* a BEGIN that has no COMMIT so far */
+    unsigned commit_line;   /* the last COMMIT; no work may follow it */
+    unsigned defaults_line; /* a SET of later transactions' modes; no BEGIN may follow it */
+    bool
+        has_large_objects; /* the open BEGIN is pg_dump's around large objects, so work may follow its COMMIT */
+
+    /* A ROLLBACK TO also undoes the settings that were changed since its savepoint. */
+    bool has_savepoint;
+    bool may_undo_session; /* a statement with `changes_session` has followed a savepoint */
+
+    /* What txadmin reports to the user after the script */
+    unsigned down_line;           /* the start of a Down part, which does not run */
+    unsigned no_transaction_line; /* a tool's mark that asks for no transaction */
+    unsigned variables_line;      /* a tool's mark that asks to insert environment variables */
+    unsigned set_local_line;      /* the first SET LOCAL, which outlasts the script's COMMIT */
 };
 
 /* What a statement does with search_path */
