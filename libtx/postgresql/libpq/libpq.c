@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "libtx/postgresql/libpq/libpq_internal.h"
+#include "libtx/postgresql/libpq/socket.h"
 #include "libtx/postgresql/libpq/status.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/standard_fds.h"

@@ -4,6 +4,7 @@
 
 #include "libtx/postgresql/libpq/libpq_internal.h"
 #include "libtx/postgresql/libpq/reconnect.h"
+#include "libtx/postgresql/libpq/socket.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/standard_fds.h"
 #include "libtx/shared/util/thread.h"

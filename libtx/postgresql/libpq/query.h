@@ -1,7 +1,5 @@
 /* query: executes one string of SQL on a PGconn without blocking. It leaves the connection as it found it:
- * all results are read, and blocking mode and notice receiver are restored. Only this file uses libpq's
- * asynchronous calls.
- */
+ * all results are read, and blocking mode and notice receiver are restored. */
 #ifndef ASSENT_LIBTX_POSTGRESQL_QUERY_H
 #define ASSENT_LIBTX_POSTGRESQL_QUERY_H
 
@@ -33,20 +31,7 @@ void pg_query_wants(const struct pg_query *q, struct pollfd *fd);
  * query. Afterwards the state is the same as when pg_query_step() has returned true. */
 void pg_query_abandon(struct pg_query *q);
 
-/* Blocks until the socket is ready. At the deadline it shuts the socket down, so libpq's next call fails. */
-void pg_await_socket(PGconn *conn, bool writes, uint64_t deadline_ms);
-/* Blocks until PQgetResult() would not. Breaks the connection at the deadline. */
-void pg_await_result(PGconn *conn, uint64_t deadline_ms);
-/* Reads a closed socket to its end, so that PQstatus() shows the loss. After a failed write, libpq may stop
- * at the warning of a crashed server, and still call the connection good. */
-void pg_notice_loss(PGconn *conn);
-/* Ends the session of a connection that runs no query, so that PQstatus() shows the loss. */
-void pg_break(PGconn *conn);
-
 /* Returns whether the notice says that the server has stopped waiting for its synchronous standby. */
 bool pg_is_ended_wait(const PGresult *notice);
-/* Reads the end of a reply whose results the application has taken, but not the NULL after them. It takes no
- * result, and waits for input at most once. `conn` may be NULL. */
-void pg_read_end(PGconn *conn, int wait_ms);
 
 #endif

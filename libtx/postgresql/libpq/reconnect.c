@@ -3,7 +3,8 @@
 
 #include <string.h>
 
-#include "libtx/postgresql/libpq/query.h"
+#include "libtx/postgresql/libpq/socket.h"
+#include "libtx/postgresql/reply.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/standard_fds.h"
 
