@@ -75,7 +75,7 @@ struct walk {
     bool left_to_operator;
     uint64_t older_ms;
     const char *resource; /* list only transactions in this resource; NULL lists all */
-    const char *name;     /* list only transactions with this label; NULL lists all */
+    const char *label;    /* list only transactions with this label; NULL lists all */
 };
 
 static bool is_in_doubt(const struct leader_transaction *t)
@@ -103,7 +103,7 @@ static bool add_transaction(void *arg, const struct leader_transaction *t)
 
     if ((w->in_doubt && !is_in_doubt(t)) || (w->left_to_operator && !t->left_to_operator) ||
         t->age_ms < w->older_ms || (w->resource != NULL && !has_resource(t, w->resource)) ||
-        (w->name != NULL && (t->label == NULL || strcmp(t->label, w->name) != 0)))
+        (w->label != NULL && (t->label == NULL || strcmp(t->label, w->label) != 0)))
         return true;
     txid_format(&t->id, id);
     return admin_list_add(&w->list, admin_list_full(&w->list) ? NULL : transaction_json(t), id);
@@ -116,7 +116,7 @@ int admin_transactions(struct admin_request *rq, struct tx_error *e)
         .left_to_operator = json_is_true(rq->question, "left_to_operator"),
         .older_ms = admin_request_number(rq, "older_ms", 0),
         .resource = json_string(rq->question, "resource"),
-        .name = json_string(rq->question, "name"),
+        .label = json_string(rq->question, "name"),
     };
     const char *text = json_string(rq->question, "after");
     struct txid after = {0};
@@ -129,7 +129,7 @@ int admin_transactions(struct admin_request *rq, struct tx_error *e)
     admin_list_init(&w.list, rq);
     leader_each_transaction(rq->with->leader, rq->now, rq->wall, &filter, add_transaction, &w);
     add_unseen(rq, rq->answer);
-    if (w.name != NULL && rq->with->history != NULL)
+    if (w.label != NULL && rq->with->history != NULL)
         cJSON_AddTrueToObject(rq->answer, "ask_history");
     return admin_list_end(&w.list, rq->answer, "transactions", e);
 }
@@ -148,7 +148,7 @@ static cJSON *deadlock_wait_json(const struct admin_request *rq, const struct de
 
     add_unless_empty(o, "transaction", w->transaction);
     add_unless_empty(o, "application", w->application);
-    add_unless_empty(o, "name", w->name);
+    add_unless_empty(o, "name", w->label);
     add_unless_empty(o, "resource", w->resource);
     add_unless_empty(o, "lock", w->lock);
     json_add_number(o, "backend", w->backend);

@@ -54,11 +54,11 @@ void agent_log(const struct agent_branch *branch, enum log_level level, const ch
         lines->left_out = 0;
     }
     txid_format(&branch->key.id, id);
-    if (branch->txn_name != NULL)
+    if (branch->label != NULL)
         log_line(level, event,
                  "transaction=%s branch=%u resource=%s state=%s%s text=\"%s\" transaction_name=\"%s\"", id,
                  (unsigned)branch->key.number, branch->resource->name, branch_state_name(branch->state), count,
-                 text, branch->txn_name);
+                 text, branch->label);
     else
         log_line(level, event, "transaction=%s branch=%u resource=%s state=%s%s text=\"%s\"", id,
                  (unsigned)branch->key.number, branch->resource->name, branch_state_name(branch->state), count,

@@ -184,7 +184,7 @@ void branch_table_remove(struct branch_table *t, struct agent_branch *branch)
     free(branch->text);
     free(branch->backend);
     free(branch->stuck);
-    free(branch->txn_name);
+    free(branch->label);
     free(branch);
 }
 

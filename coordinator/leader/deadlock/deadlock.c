@@ -55,7 +55,7 @@ bool deadlock_view_txn(const struct leader *ld, const struct txid *id, struct op
     first = first != NULL ? first : root->parts;
     *out = (struct open_txn_view){.age_ms = first->age_ms,
                                   .heard_ms = first->heard_ms,
-                                  .label = *first->name != '\0' ? first->name : NULL,
+                                  .label = *first->label != '\0' ? first->label : NULL,
                                   .branches = ld->deadlocks->viewed};
     for (const struct open_txn *t = root->parts; t != NULL; t = t->part_next) {
         if (t->choices > 0)
@@ -171,8 +171,8 @@ static void open_txn_take(struct leader *ld, struct client_session *cs, const st
     t->lock_request = d->lock_request;
     t->state = o->state;
     t->is_listed = true;
-    utf8_format(t->name, sizeof t->name, "%s", o->name);
-    utf8_make_line(t->name);
+    utf8_format(t->label, sizeof t->label, "%s", o->name);
+    utf8_make_line(t->label);
     open_txn_set_branches(ld, t, o);
 }
 
@@ -336,7 +336,7 @@ static void deadlock_add_wait(const struct leader *ld, struct deadlock *k, const
     s = ledger_session(ld->ledger, w->txn->client_session->id);
     txid_format(&w->txn->root->id, to->transaction);
     snprintf(to->application, sizeof to->application, "%s", s != NULL ? s->name : "");
-    memcpy(to->name, w->txn->name, sizeof to->name);
+    memcpy(to->label, w->txn->label, sizeof to->label);
 }
 
 static void reason_append(char reason[TEXT_LIMIT + 1], const char *separator, const char *word)

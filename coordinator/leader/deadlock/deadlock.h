@@ -25,7 +25,7 @@ struct open_txn_branch {
 /* A reported transaction with all its parts, valid until the next call into the leader. */
 struct open_txn_view {
     uint64_t age_ms, heard_ms; /* its age at its latest report, and the time of that report */
-    const char *label;         /* its business name; may be NULL */
+    const char *label;         /* from txn_set_name(); may be NULL */
     const char *reason;        /* why it is a victim; NULL if it is not one */
     bool spans_services;       /* it has opened a call */
     size_t n_branches;
@@ -68,7 +68,7 @@ enum {
 
 struct deadlock_wait {
     char transaction[TXID_TEXT_SIZE]; /* "": the session belongs to no reported transaction */
-    char application[NAME_LIMIT + 1], name[NAME_LIMIT + 1], resource[NAME_LIMIT + 1];
+    char application[NAME_LIMIT + 1], label[NAME_LIMIT + 1], resource[NAME_LIMIT + 1];
     char lock[LOCK_NAME_LIMIT + 1]; /* the named lock that it waits for; "": it waits in `resource` */
     uint64_t backend;
     char query[DEADLOCK_QUERY_SIZE];

@@ -24,7 +24,7 @@ struct open_txn {
     const struct client_session *client_session;
     uint64_t reported_sequence;    /* how that session's client names it */
     uint64_t thread, lock_request; /* see struct wire_detail */
-    char name[NAME_LIMIT + 1];
+    char label[NAME_LIMIT + 1];
     enum open_state state;
     uint64_t heard_ms, age_ms; /* when the transaction was last reported, and its age then */
     size_t n_branches;

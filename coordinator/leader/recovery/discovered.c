@@ -8,8 +8,8 @@
 #include "coordinator/leader/recovery/lineage.h"
 #include "coordinator/leader/recovery/stale_reports.h"
 #include "coordinator/leader/txn/decisions.h"
+#include "coordinator/leader/txn/labels.h"
 #include "coordinator/leader/txn/transactions.h"
-#include "coordinator/leader/txn/txn_name.h"
 
 static struct resource_recovery *resource_recovery_get(struct leader *ld, const char *resource)
 {
@@ -107,7 +107,7 @@ struct discovered_branch *discovered_note(struct leader *ld, const struct wire_r
     discovered_set_counted(&discovered->is_foreign, &ld->recovery->n_foreign,
                            ledger_branch_status(ld->ledger, &r->id) == STATUS_FOREIGN);
     if (!discovered->is_foreign)
-        txn_name_keep(ld, &r->id, &discovered->parent->label);
+        labels_keep(ld, &r->id, &discovered->parent->label);
     discovered->age_ms = r->age_ms;
     discovered->heard_ms = ld->now;
     return discovered;

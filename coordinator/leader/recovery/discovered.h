@@ -50,7 +50,7 @@ struct discovered_branch {
 struct discovered_txn {
     struct txid id;
     uint64_t since_ms; /* when this leader first heard of the transaction */
-    char *label;       /* the business name, or NULL; a copy, since it must outlive the session */
+    char *label;       /* from txn_set_name(), or NULL; a copy, since it must outlive the session */
     struct discovered_branch *branches;
     UT_hash_handle hh;
 };

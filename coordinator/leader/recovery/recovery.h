@@ -88,7 +88,7 @@ struct discovered_view recovery_view_branch(const struct leader *ld, const struc
 bool recovery_has_branch(const struct leader *ld, const struct txid *id, uint16_t branch, const char *resource);
 /* Calls f with the id of each transaction that has a discovered branch. */
 void recovery_each_txn(const struct leader *ld, void (*f)(void *arg, const struct txid *id), void *arg);
-/* Returns the business name that was known when the transaction's branches were reported, or NULL. */
+/* Returns the label that was known when the transaction's branches were reported, or NULL. */
 const char *recovery_label(const struct leader *ld, const struct txid *id);
 /* Returns the resource of a branch that was given up, has returned and waits for an operator, or NULL. */
 const char *recovery_find_returned(const struct leader *ld, const struct txid *id);

@@ -4,9 +4,9 @@
 #include "coordinator/leader/core/balance.h"
 #include "coordinator/leader/core/resources.h"
 #include "coordinator/leader/txn/decision_notes.h"
+#include "coordinator/leader/txn/labels.h"
 #include "coordinator/leader/txn/parallel_commit.h"
 #include "coordinator/leader/txn/transactions.h"
-#include "coordinator/leader/txn/txn_name.h"
 #include "libtx/shared/db/postgresql.h"
 #include "libtx/shared/util/crash_point.h"
 
@@ -58,7 +58,7 @@ void decisions_adopt(struct leader *ld, const struct decision *decision)
     if (ledger_branch_status(ld->ledger, &decision->id) == STATUS_LOST)
         return;
     t = transactions_add(ld, &start);
-    txn_name_keep(ld, &t->id, &t->label);
+    labels_keep(ld, &t->id, &t->label);
     if (decision->verdict == VERDICT_STAGED) {
         parallel_commit_resume(ld, t);
         return;

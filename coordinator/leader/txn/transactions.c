@@ -8,8 +8,8 @@
 #include "coordinator/leader/txn/answers.h"
 #include "coordinator/leader/txn/branch_tasks.h"
 #include "coordinator/leader/txn/decision_notes.h"
+#include "coordinator/leader/txn/labels.h"
 #include "coordinator/leader/txn/quota.h"
-#include "coordinator/leader/txn/txn_name.h"
 #include "coordinator/ledger/ledger_locks.h"
 #include "coordinator/ledger/nonce_line.h"
 #include "libtx/shared/util/crash_point.h"
@@ -94,7 +94,7 @@ struct leader_txn *transactions_add(struct leader *ld, const struct leader_txn_s
         DL_APPEND2(cs->txns, t, session_prev, session_next);
     quota_join(ld, t);
     if (start->origin != ORIGIN_CLIENT) /* a client's own request already carries the label */
-        txn_name_keep(ld, &t->id, &t->label);
+        labels_keep(ld, &t->id, &t->label);
     return t;
 }
 

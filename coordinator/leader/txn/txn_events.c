@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "coordinator/leader/txn/decision_notes.h"
-#include "coordinator/leader/txn/txn_name.h"
+#include "coordinator/leader/txn/labels.h"
 
 /* A client chooses its ranges, so only this many numbers of one record are examined. */
 enum { ACKNOWLEDGED_LIMIT = 1000 };
@@ -17,7 +17,7 @@ static void emit_event(const struct leader *ld, struct txn_event event)
     char label[NAME_LIMIT + 1];
 
     event.application = s != NULL ? s->name : NULL;
-    event.label = txn_name_find(ld, &event.id, label);
+    event.label = labels_find(ld, &event.id, label);
     ld->ops.transaction(ld->ops.ctx, &event);
 }
 

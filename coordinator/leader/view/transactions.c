@@ -12,9 +12,9 @@
 #include "coordinator/leader/recovery/recovery.h"
 #include "coordinator/leader/recovery/restart.h"
 #include "coordinator/leader/txn/decision_notes.h"
+#include "coordinator/leader/txn/labels.h"
 #include "coordinator/leader/txn/suspects.h"
 #include "coordinator/leader/txn/transactions.h"
-#include "coordinator/leader/txn/txn_name.h"
 #include "coordinator/leader/view/next.h"
 #include "coordinator/ledger/nonce_line.h"
 
@@ -487,7 +487,7 @@ static bool view_make(struct view *v, const struct txid *id)
         set_decided(v);
     else
         set_undecided(v);
-    v->t.label = txn_name_find(v->ld, id, v->label);
+    v->t.label = labels_find(v->ld, id, v->label);
     v->t.left_to_operator = v->status == STATUS_LOST && v->txn == NULL;
     set_forgotten(v);
     set_doubted(v);

@@ -1,9 +1,9 @@
-/* test_txn_name: business names in the client, on the wire and in a decision's record; and the client's
+/* test_labels: labels in the client, on the wire and in a decision's record; and the client's
  * counters.
  */
 #include <string.h>
 
-#include "coordinator/leader/txn/txn_name.h"
+#include "coordinator/leader/txn/labels.h"
 #include "libtx/client/session/open_txns.h"
 #include "libtx/client/stats.h"
 #include "tests/lib/test.h"

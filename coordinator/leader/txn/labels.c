@@ -1,12 +1,12 @@
-/* txn_name: looks a transaction's label up in its decision's notes, or in memory. */
-#include "coordinator/leader/txn/txn_name.h"
+/* labels: looks a transaction's label up in its decision's notes, or in memory. */
+#include "coordinator/leader/txn/labels.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "coordinator/leader/txn/decision_notes.h"
 
-void txn_name_heard(struct client_session *cs, const struct wire_heartbeat *m)
+void labels_take_heartbeat(struct client_session *cs, const struct wire_heartbeat *m)
 {
     free(cs->labels);
     cs->labels = NULL;
@@ -40,7 +40,7 @@ static const char *label_in_memory(const struct leader *ld, const struct txid *i
     return label != NULL ? label : ld->hooks->find_label(ld, id);
 }
 
-const char *txn_name_find(const struct leader *ld, const struct txid *id, char room[NAME_LIMIT + 1])
+const char *labels_find(const struct leader *ld, const struct txid *id, char room[NAME_LIMIT + 1])
 {
     const struct decision *decision = ledger_decision(ld->ledger, id->session, id->sequence);
     struct decision_notes notes;
@@ -49,10 +49,10 @@ const char *txn_name_find(const struct leader *ld, const struct txid *id, char r
     return *notes.label != '\0' ? strcpy(room, notes.label) : label_in_memory(ld, id);
 }
 
-void txn_name_keep(const struct leader *ld, const struct txid *id, char **label)
+void labels_keep(const struct leader *ld, const struct txid *id, char **label)
 {
     char room[NAME_LIMIT + 1];
-    const char *text = *label == NULL ? txn_name_find(ld, id, room) : NULL;
+    const char *text = *label == NULL ? labels_find(ld, id, room) : NULL;
 
     if (text != NULL)
         *label = strcpy(leader_alloc(1, strlen(text) + 1), text);
