@@ -11,30 +11,48 @@ import java.util.concurrent.locks.LockSupport;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Runs one operation of a transaction to its end.
+ * Runs one operation of a transaction to its end. libtx's steps yield requests, and threads execute them.
  *
- * <p>The caller's thread executes one request itself, which saves two hand-overs, and workers execute the others.
- * The thread that gets a reply runs the next steps, and keeps one of their requests. A virtual thread leaves all
- * requests to workers, because an interrupt would close its socket in mid-commit, and because older drivers pin their
- * carrier.
+ * <p><b>The lock.</b> A thread holds the transaction's lock for every field here and every call of libtx, and never
+ * while it executes a request or sleeps. Each of the three kinds of thread has its own section below.
+ *
+ * <p><b>Who runs the steps.</b> The <i>caller</i> does, when it starts or wakes up. The thread that gets a reply does,
+ * which may be a <i>worker</i>. The <i>ticker</i> does while the caller executes a request, so that timeouts fire.
+ *
+ * <p><b>Who executes a request.</b> The thread that ran the steps keeps the first one, which saves two hand-overs, and
+ * gives the others to workers. The ticker keeps none. Nor does a virtual thread, because an interrupt would close its
+ * socket in mid-commit, and because older drivers pin their carrier.
  */
 final class Steps {
+    /** What the caller's interrupt does to an operation. */
+    enum Interrupt { IGNORED, STOPS, ENDS_WAIT_FOR_SESSION }
+
+    private enum State {
+        /** No operation has started, or an unchecked exception has abandoned the latest one. */
+        IDLE,
+        /** An operation is under way, and its caller watches for events and timeouts. */
+        RUNNING,
+        /** An operation is under way, and the ticker stands in for its caller, which executes a request. */
+        CALLER_BUSY,
+        /** libtx has ended the latest operation. Any thread's step may do that. */
+        DONE,
+        /** The transaction is freed, or about to be. Only workers with a late reply are left. */
+        CLOSED
+    }
+
     private final LibtxBackend backend;
     private final long txn;
     private final ReentrantLock lock;
     private final List<Peer> peers;
     private final long[] request = new long[Libtx.REQUEST_SIZE];
 
-    private Thread caller; // null between operations
-    private boolean isExecuting; // the caller is executing a request
-    private boolean isDone;
-    private Failure failure;
-    private boolean hasInterrupt; // the caller's interrupt is cleared, and must be restored
-    private boolean wasInterrupted; // that interrupt has stopped the operation
+    private State state = State.IDLE;
+    private Thread caller; // the thread inside run(), or null
+    private Failure failure; // of the latest operation, or null
+    private Failure interruption; // the latest failure that a caller's interrupt has caused, or null
     private int watchedFd = -1;
-    private boolean isClosed;
 
-    /** {@code lock} separates all calls of libtx for this transaction. The methods need it, except {@link #tick}. */
+    /** {@code lock} separates all calls of libtx for this transaction. */
     Steps(LibtxBackend backend, long txn, ReentrantLock lock, List<Peer> peers) {
         this.backend = backend;
         this.txn = txn;
@@ -42,9 +60,11 @@ final class Steps {
         this.peers = peers;
     }
 
+    // The transaction's calls. It holds the lock.
+
     /** Throws unless an operation may start. */
     void checkIdle() {
-        if (isClosed) {
+        if (state == State.CLOSED) {
             throw over();
         }
         if (caller != null) {
@@ -56,53 +76,178 @@ final class Steps {
         return Errors.of(Code.INVALID, "the transaction is over");
     }
 
-    /** What the caller's interrupt does to an operation. */
-    enum Interrupt { IGNORED, STOPS, ENDS_WAIT_FOR_SESSION }
+    /** Returns whether the latest operation has run to its end. */
+    boolean isDone() {
+        return state == State.DONE;
+    }
 
-    /** Runs the operation that has just started. It releases the lock, which it must hold once, while it waits. */
+    boolean isClosed() {
+        return state == State.CLOSED;
+    }
+
+    /** Returns whether the caller's interrupt has stopped the operation that failed with this error. */
+    boolean wasInterrupted(Failure error) {
+        return error == interruption;
+    }
+
+    /**
+     * Ends the steps, before the transaction is freed. Returns the peers that the caller must release afterwards. The
+     * others are given up, and their workers release them when their requests return.
+     */
+    List<Peer> close() {
+        state = State.CLOSED;
+        if (watchedFd >= 0) {
+            backend.poller().forget(watchedFd);
+        }
+        List<Peer> idle = new ArrayList<>(peers);
+        idle.removeIf(Peer::isBusy);
+        return idle;
+    }
+
+    // The caller. It holds the lock, except inside executeUnlocked() and sleepUnlocked().
+
+    /** Runs the operation that has just started. The caller must hold the lock exactly once. */
     void run(Interrupt effect) throws Failure {
         boolean isVirtual = Threads.isVirtual();
-        boolean mayInterrupt = effect != Interrupt.IGNORED;
+        boolean hasInterrupt = false; // the thread's flag is cleared, and must be restored
+        boolean hasForwardedInterrupt = false;
+        state = State.RUNNING;
         caller = Thread.currentThread();
-        isDone = false;
         failure = null;
-        hasInterrupt = false;
-        wasInterrupted = false;
         peers.forEach(Peer::clearError);
         try {
-            while (!isDone) {
+            while (state != State.DONE) {
                 Peer kept = advance(!isVirtual);
                 hasInterrupt |= Thread.interrupted();
                 if (kept != null) {
-                    executeHere(kept);
-                } else if (!isDone && hasInterrupt && mayInterrupt) {
-                    mayInterrupt = false;
-                    wasInterrupted = effect == Interrupt.STOPS;
+                    executeAsCaller(kept);
+                } else if (state == State.DONE) {
+                    break;
+                } else if (hasInterrupt && !hasForwardedInterrupt && effect != Interrupt.IGNORED) {
+                    hasForwardedInterrupt = true;
                     Libtx.interrupt(txn);
-                } else if (!isDone) {
+                } else {
                     await(isVirtual || effect == Interrupt.STOPS);
                 }
             }
         } finally {
             caller = null;
+            if (state != State.DONE) {
+                state = State.IDLE;
+            }
             if (hasInterrupt) {
                 Thread.currentThread().interrupt();
             }
         }
         if (failure != null) {
+            interruption = hasForwardedInterrupt && effect == Interrupt.STOPS ? failure : null;
             throw failure;
         }
     }
 
-    /** Returns whether the latest operation has run to its end. */
-    boolean isDone() {
-        return isDone;
+    private void executeAsCaller(Peer peer) {
+        changeState(State.RUNNING, State.CALLER_BUSY);
+        Link.Reply reply = executeUnlocked(peer);
+        changeState(State.CALLER_BUSY, State.RUNNING);
+        peer.complete(txn, reply);
     }
 
-    /** Returns whether the caller's interrupt has stopped the operation that failed with this error. */
-    boolean wasInterrupted(Failure error) {
-        return wasInterrupted && error == failure;
+    /** Does nothing in another state, because a step may have ended the operation. */
+    private void changeState(State from, State to) {
+        if (state == from) {
+            state = to;
+        }
     }
+
+    private Link.Reply executeUnlocked(Peer peer) {
+        backend.ticker().add(this);
+        lock.unlock();
+        try {
+            return peer.execute();
+        } finally {
+            backend.ticker().remove(this);
+            lock.lock();
+        }
+    }
+
+    /** Returns when another step may be due. Unless it must park, a thread polls by itself, which saves a hand-over. */
+    private void await(boolean mustPark) {
+        int fd = Libtx.fd(txn);
+        int waitMs = (int) request[Libtx.WAIT_MS];
+        int tickMs = Math.min(waitMs, Ticker.INTERVAL_MS);
+        if (awaitsReply()) {
+            sleepUnlocked(() -> park(tickMs)); // The worker with the last reply unparks it.
+        } else if (mustPark) {
+            watchedFd = fd;
+            boolean isWatched = backend.poller().watch(fd);
+            sleepUnlocked(() -> park(isWatched ? waitMs : tickMs));
+        } else {
+            sleepUnlocked(() -> Libtx.poll(fd, waitMs));
+        }
+    }
+
+    private void park(int waitMs) {
+        LockSupport.parkNanos(this, TimeUnit.MILLISECONDS.toNanos(waitMs));
+    }
+
+    private void sleepUnlocked(Runnable sleep) {
+        lock.unlock();
+        try {
+            sleep.run();
+        } finally {
+            lock.lock();
+        }
+    }
+
+    // A worker. It holds the lock only inside takeReply().
+
+    private void work(Peer first) {
+        Peer peer = first;
+        while (peer != null) {
+            peer = takeReply(peer, peer.execute());
+        }
+    }
+
+    /** Passes a reply to libtx, and runs the next steps. Returns the peer to serve next, or null. */
+    private Peer takeReply(Peer peer, Link.Reply reply) {
+        Peer next = null;
+        Thread sleeper;
+        boolean isLate;
+        lock.lock();
+        try {
+            peer.complete(txn, reply);
+            // Run the next steps here, because the caller may be polling and would miss this reply. Skip them for a
+            // connection that is given up, for which nobody waits.
+            if (peer.conn() != 0 && (state == State.RUNNING || state == State.CALLER_BUSY)) {
+                next = advance(true);
+            }
+            sleeper = awaitsReply() ? null : caller;
+            isLate = state == State.CLOSED;
+        } finally {
+            lock.unlock();
+        }
+        LockSupport.unpark(sleeper);
+        if (isLate) {
+            peer.release(backend.sessions());
+        }
+        return next;
+    }
+
+    // The ticker
+
+    /** Runs the steps if the caller cannot. It takes the lock itself. */
+    void tick() {
+        lock.lock();
+        try {
+            if (state == State.CALLER_BUSY) {
+                advance(false);
+            }
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    // The steps. Any of the three threads runs them, and holds the lock throughout.
 
     /** Steps until libtx waits or is done. If {@code keepsOne}, it may return a peer that this thread must serve. */
     private Peer advance(boolean keepsOne) {
@@ -139,7 +284,7 @@ final class Steps {
     }
 
     private void finish(String warning) {
-        isDone = true;
+        state = State.DONE;
         if (warning != null) {
             System.getLogger("assent").log(System.Logger.Level.WARNING, warning);
         }
@@ -167,86 +312,6 @@ final class Steps {
         }
     }
 
-    private void executeHere(Peer peer) {
-        Link.Reply reply;
-        backend.ticker().add(this);
-        isExecuting = true;
-        lock.unlock();
-        try {
-            reply = peer.execute();
-        } finally {
-            backend.ticker().remove(this);
-            lock.lock();
-            isExecuting = false;
-        }
-        peer.complete(txn, reply);
-    }
-
-    private void work(Peer first) {
-        Peer peer = first;
-        while (peer != null) {
-            peer = executeAside(peer);
-        }
-    }
-
-    /** Executes a request on a worker, and runs the next steps. Returns the peer to serve next, or null. */
-    private Peer executeAside(Peer peer) {
-        Link.Reply reply = peer.execute();
-        Peer next = null;
-        Thread sleeper;
-        boolean isLate;
-        lock.lock();
-        try {
-            peer.complete(txn, reply);
-            // Run the next steps here, because the caller may be polling and would miss this reply. Skip them for a
-            // connection that is given up, for which nobody waits.
-            if (peer.conn() != 0 && caller != null) {
-                next = advance(true);
-            }
-            sleeper = awaitsReply() ? null : caller;
-            isLate = isClosed;
-        } finally {
-            lock.unlock();
-        }
-        LockSupport.unpark(sleeper);
-        if (isLate) {
-            peer.release(backend.sessions());
-        }
-        return next;
-    }
-
-    /** Runs the steps if the caller cannot. */
-    void tick() {
-        lock.lock();
-        try {
-            if (isExecuting && !isDone) {
-                advance(false);
-            }
-        } finally {
-            lock.unlock();
-        }
-    }
-
-    /** Returns when another step may be due. Unless it must park, a thread polls by itself, which saves a hand-over. */
-    private void await(boolean mustPark) {
-        int fd = Libtx.fd(txn);
-        int waitMs = (int) request[Libtx.WAIT_MS];
-        boolean awaitsReply = awaitsReply();
-        if (awaitsReply || mustPark && !watch(fd)) {
-            waitMs = Math.min(waitMs, Ticker.INTERVAL_MS);
-        }
-        lock.unlock();
-        try {
-            if (awaitsReply || mustPark) {
-                LockSupport.parkNanos(this, TimeUnit.MILLISECONDS.toNanos(waitMs));
-            } else {
-                Libtx.poll(fd, waitMs);
-            }
-        } finally {
-            lock.lock();
-        }
-    }
-
     private boolean awaitsReply() {
         for (Peer peer : peers) {
             if (peer.isBusy() && peer.conn() != 0) {
@@ -254,28 +319,5 @@ final class Steps {
             }
         }
         return false;
-    }
-
-    private boolean watch(int fd) {
-        watchedFd = fd;
-        return backend.poller().watch(fd);
-    }
-
-    /**
-     * Ends the steps, before the transaction is freed. Returns the peers that the caller must release afterwards. The
-     * others are given up, and their workers release them when their requests return.
-     */
-    List<Peer> close() {
-        isClosed = true;
-        if (watchedFd >= 0) {
-            backend.poller().forget(watchedFd);
-        }
-        List<Peer> idle = new ArrayList<>(peers);
-        idle.removeIf(Peer::isBusy);
-        return idle;
-    }
-
-    boolean isClosed() {
-        return isClosed;
     }
 }
