@@ -87,15 +87,18 @@ TEST(test_applications_are_killed)
 {
     static const struct {
         const char *point;
-        unsigned kind;
+        struct job_mode mode; /* in each bank */
     } deaths[] = {
-        {"client.all_prepared", 0}, {"client.commit_sent", JOB_REMOTE}, {"client.commit_sent", JOB_LOGGED},
-        {"client.decided", 0},      {"client.one_committed", 0},
+        {"client.all_prepared", {0}},
+        {"client.commit_sent", {.is_remote = true}},
+        {"client.commit_sent", {.returns_if_logged = true}},
+        {"client.decided", {0}},
+        {"client.one_committed", {0}},
     };
 
     for (size_t i = 0; i < sizeof deaths / sizeof *deaths; i++) {
-        for (unsigned bank = 0; bank < 2; bank++) {
-            struct world_process *client = load.client[deaths[i].kind + bank];
+        for (struct job_mode mode = deaths[i].mode; mode.bank <= JOB_MARIADB; mode.bank++) {
+            struct world_process *client = load.client[job_load_find_client(mode)];
 
             restart_armed(client, deaths[i].point);
             kit_await_crash(client, deaths[i].point);
@@ -147,7 +150,7 @@ TEST(test_agents_of_the_databases_are_killed)
     for (int bank = 0; bank < 2; bank++) {
         restart_armed(kit.agent[bank], "agent.before_commit");
         kit_await_crash(kit.agent[bank], "agent.before_commit");
-        job_load_progress(&load, bank == 0 ? JOB_ALL_MARIADB : JOB_ALL_POSTGRESQL);
+        job_load_progress(&load, job_load_clients_of(bank == JOB_POSTGRESQL ? JOB_MARIADB : JOB_POSTGRESQL));
         world_process_start_ready(kit.agent[bank], NULL);
         job_load_progress(&load, JOB_ALL);
     }
@@ -216,7 +219,7 @@ TEST(test_redis_is_killed_with_decided_branches)
 
 TEST(test_the_databases_are_killed)
 {
-    kill_server(kit.bank[0], JOB_ALL_POSTGRESQL, 2);
-    kill_server(kit.bank[1], JOB_ALL_MARIADB, 1);
+    kill_server(kit.bank[0], job_load_clients_of(JOB_POSTGRESQL), 2);
+    kill_server(kit.bank[1], job_load_clients_of(JOB_MARIADB), 1);
     job_load_check(&load);
 }

@@ -36,6 +36,27 @@ struct job_records {
 
 static const char *const bank_names[2] = {"bank_a", "bank_b"};
 
+static const struct job_mode client_modes[JOB_CLIENTS] = {
+    {.bank = JOB_POSTGRESQL},
+    {.bank = JOB_MARIADB},
+    {.bank = JOB_POSTGRESQL, .is_remote = true},
+    {.bank = JOB_MARIADB, .is_remote = true},
+    {.bank = JOB_POSTGRESQL, .returns_if_logged = true},
+    {.bank = JOB_MARIADB, .returns_if_logged = true},
+    {.bank = JOB_POSTGRESQL, .is_remote = true, .returns_if_logged = true},
+    {.bank = JOB_MARIADB, .is_remote = true, .returns_if_logged = true},
+};
+
+static const struct worker_mode {
+    enum job_bank bank;
+    bool has_list; /* otherwise it reads the stream */
+} worker_modes[JOB_WORKERS] = {
+    {.bank = JOB_POSTGRESQL, .has_list = true},
+    {.bank = JOB_MARIADB, .has_list = true},
+    {.bank = JOB_POSTGRESQL},
+    {.bank = JOB_MARIADB},
+};
+
 static bool has(unsigned clients, unsigned number)
 {
     return (clients >> number & 1) != 0;
@@ -62,7 +83,8 @@ static struct job_records *map_records(const char *dir, int flags)
 /* A connection to either bank */
 
 struct session {
-    unsigned bank, port;
+    enum job_bank bank;
+    unsigned port;
     PGconn *pg;
     MYSQL *my;
 };
@@ -80,7 +102,7 @@ static bool connect_bank(struct session *s)
 {
     char conninfo[64];
 
-    if (s->bank == 1) {
+    if (s->bank == JOB_MARIADB) {
         if (s->my == NULL)
             s->my = kit_connect_mariadb(s->port);
         return s->my != NULL;
@@ -97,7 +119,7 @@ static long run_sql(struct session *s, const char *sql)
     PGresult *r;
     long n;
 
-    if (s->bank == 1) {
+    if (s->bank == JOB_MARIADB) {
         if (mysql_query(s->my, sql) != 0)
             return -1;
         mysql_free_result(mysql_store_result(s->my));
@@ -122,7 +144,7 @@ static int insert_row(struct session *s, txn *t, bool is_remote, const char *job
         return txn_exec(t, bank, sql, 0, NULL, NULL, e);
     if (!connect_bank(s))
         return TX_EUNREACHABLE;
-    rc = s->bank == 1 ? txn_enlist_mariadb(t, bank, s->my, e) : txn_enlist_pg(t, bank, s->pg, e);
+    rc = s->bank == JOB_MARIADB ? txn_enlist_mariadb(t, bank, s->my, e) : txn_enlist_pg(t, bank, s->pg, e);
     return rc == TX_OK && run_sql(s, sql) != 1 ? TX_ESTATEMENT : rc;
 }
 
@@ -139,28 +161,39 @@ static int queue_job(txn *t, const char *bank, const char *job, struct tx_error 
 
 /* Every second attempt queues its job first, so that the order of the branches cannot decide that of their
  * commits. */
+static int write_row_and_job(struct session *s, txn *t, bool is_remote, unsigned number, struct tx_error *e)
+{
+    char job[16];
+    int rc;
+
+    snprintf(job, sizeof job, "%u", number);
+    if (number % 2 == 0) {
+        rc = insert_row(s, t, is_remote, job, e);
+        return rc == TX_OK ? queue_job(t, bank_names[s->bank], job, e) : rc;
+    }
+    rc = queue_job(t, bank_names[s->bank], job, e);
+    return rc == TX_OK ? insert_row(s, t, is_remote, job, e) : rc;
+}
+
 static int try_once(struct job_records *records, unsigned client, struct session *s, txn *t)
 {
+    const struct job_mode *mode = &client_modes[client];
     unsigned number = ++records->n;
     struct attempt *a = &records->attempts[number];
     struct tx_error e = {0};
-    char job[16];
-    int rc = TX_OK;
+    int rc;
 
     a->result = WORKING; /* first, because a client that dies before this line leaves a record without an id */
-    snprintf(job, sizeof job, "%u", number);
     snprintf(a->id, sizeof a->id, "%s", txn_id(t));
     a->client = client;
     records->latest[client] = number;
-    for (unsigned step = number; step < number + 2 && rc == TX_OK; step++)
-        rc = step % 2 == 0 ? insert_row(s, t, (client & JOB_REMOTE) != 0, job, &e)
-                           : queue_job(t, bank_names[s->bank], job, &e);
+    rc = write_row_and_job(s, t, mode->is_remote, number, &e);
     if (rc == TX_OK) {
         a->result = COMMITTING;
-        a->result = rc = txn_commit(t, (client & JOB_LOGGED) != 0 ? TXN_DECISION_LOGGED : TXN_COMPLETED, &e);
+        a->result = rc = txn_commit(t, mode->returns_if_logged ? TXN_DECISION_LOGGED : TXN_COMPLETED, &e);
     }
     if (rc != TX_OK)
-        fprintf(stderr, "%s, %s: %s: %s\n", job, a->id, tx_strerror(rc), e.msg);
+        fprintf(stderr, "%u, %s: %s: %s\n", number, a->id, tx_strerror(rc), e.msg);
     return rc;
 }
 
@@ -170,7 +203,8 @@ int job_load_client(int argc, char **argv)
     const struct tx_client_options options = {
         .application_name = "job_load", .session_timeout_ms = 2000, .transaction_timeout_ms = 8000};
     struct job_records *records = map_records(".", 0);
-    unsigned number = (unsigned)atoi(argv[argc - 1]), bank = number & JOB_MARIADB;
+    unsigned number = (unsigned)atoi(argv[argc - 1]);
+    enum job_bank bank = client_modes[number].bank;
     struct session s = {.bank = bank, .port = records->bank_port[bank]};
     tx_client *client;
 
@@ -206,11 +240,6 @@ struct worker {
     struct session session;
     redisContext *redis;
 };
-
-static void name_worker(unsigned number, char key[32])
-{
-    snprintf(key, 32, "%s:%s", number < 2 ? "list" : "stream", bank_names[number % 2]);
-}
 
 static void look_for_row(struct worker *w, const char *job)
 {
@@ -276,23 +305,46 @@ static bool take_from_stream(struct worker *w, const char *from)
 int job_load_worker(int argc, char **argv)
 {
     struct worker w = {.records = map_records(".", 0), .number = (unsigned)atoi(argv[argc - 1])};
-    bool has_list = w.number < 2;
+    const struct worker_mode *mode = &worker_modes[w.number];
 
-    w.session = (struct session){.bank = w.number % 2, .port = w.records->bank_port[w.number % 2]};
-    name_worker(w.number, w.key);
+    w.session = (struct session){.bank = mode->bank, .port = w.records->bank_port[mode->bank]};
+    snprintf(w.key, sizeof w.key, "%s:%s", mode->has_list ? "list" : "stream", bank_names[mode->bank]);
     signal(SIGPIPE, SIG_IGN);
     for (;; world_sleep_ms(10)) {
         bool ok = (w.redis = world_redis_connect(w.records->redis_port)) != NULL &&
-                  (has_list || take_from_stream(&w, "0"));
+                  (mode->has_list || take_from_stream(&w, "0"));
 
         while (ok)
-            ok = has_list ? take_from_list(&w) : take_from_stream(&w, ">");
+            ok = mode->has_list ? take_from_list(&w) : take_from_stream(&w, ">");
         redisFree(w.redis);
     }
     return 0;
 }
 
 /* In the test */
+
+unsigned job_load_find_client(struct job_mode mode)
+{
+    for (unsigned i = 0; i < JOB_CLIENTS; i++) {
+        const struct job_mode *m = &client_modes[i];
+
+        if (m->bank == mode.bank && m->is_remote == mode.is_remote &&
+            m->returns_if_logged == mode.returns_if_logged)
+            return i;
+    }
+    abort(); /* the table has every combination */
+}
+
+unsigned job_load_clients_of(enum job_bank bank)
+{
+    unsigned clients = 0;
+
+    for (unsigned i = 0; i < JOB_CLIENTS; i++) {
+        if (client_modes[i].bank == bank)
+            clients |= 1u << i;
+    }
+    return clients;
+}
 
 static struct world_process *start(struct job_load *l, const char *job, unsigned number)
 {
@@ -376,9 +428,11 @@ bool job_load_is_interrupted(struct job_load *l, struct job_span span)
 
 /* The checks */
 
+enum place { IN_TABLE, IN_LIST, IN_STREAM, PLACES };
+
 /* What became of an attempt. */
 struct fate {
-    unsigned rows, jobs, entries;
+    unsigned copies[PLACES];
     enum tx_outcome outcome; /* only if its client got none */
 };
 
@@ -415,36 +469,40 @@ static void await_outcomes(struct job_load *l, struct fate *fates)
         fail_msg("the workers do not finish");
 }
 
-static void count_all(struct job_load *l, struct fate *fates, unsigned bank)
+/* Counts the attempts' numbers in `text`, and frees it. */
+static void count_copies(struct job_load *l, struct fate *fates, enum job_bank bank, enum place place,
+                         char *text)
 {
-    char *texts[] = {kit_all_receipts(l->kit, (int)bank),
-                     world_redis_text(l->kit->redis, "LRANGE done:list:%s 0 -1", bank_names[bank]),
-                     world_redis_text(l->kit->redis, "LRANGE done:stream:%s 0 -1", bank_names[bank])};
+    for (char *rest, *word = strtok_r(text, " ", &rest); word != NULL; word = strtok_r(NULL, " ", &rest)) {
+        unsigned number = (unsigned)atoi(word);
 
-    for (int i = 0; i < 3; i++) {
-        for (char *rest, *word = strtok_r(texts[i], " ", &rest); word != NULL;
-             word = strtok_r(NULL, " ", &rest)) {
-            unsigned number = (unsigned)atoi(word);
-            struct fate *f;
-
-            assert_in_range(number, 1, l->records->n);
-            assert_int_equal(l->records->attempts[number].client & JOB_MARIADB, bank);
-            f = &fates[number];
-            ++*(i == 0 ? &f->rows : i == 1 ? &f->jobs : &f->entries);
-        }
-        free(texts[i]);
+        assert_in_range(number, 1, l->records->n);
+        assert_int_equal(client_modes[l->records->attempts[number].client].bank, bank);
+        fates[number].copies[place]++;
     }
+    free(text);
+}
+
+static void count_all(struct job_load *l, struct fate *fates, enum job_bank bank)
+{
+    struct world_server *redis = l->kit->redis;
+    const char *name = bank_names[bank];
+
+    count_copies(l, fates, bank, IN_TABLE, kit_all_receipts(l->kit, (int)bank));
+    count_copies(l, fates, bank, IN_LIST, world_redis_text(redis, "LRANGE done:list:%s 0 -1", name));
+    count_copies(l, fates, bank, IN_STREAM, world_redis_text(redis, "LRANGE done:stream:%s 0 -1", name));
 }
 
 /* A client may acknowledge its commit and die before it records the result. Then the outcome is forgotten. */
 static bool is_true(const struct attempt *a, const struct fate *f)
 {
     if (has_no_outcome(a))
-        return f->rows == 1 ? f->outcome == TX_OUTCOME_COMMITTED || f->outcome == TX_OUTCOME_FORGOTTEN
-                            : f->outcome == TX_OUTCOME_ABORTED;
+        return f->copies[IN_TABLE] == 1
+                   ? f->outcome == TX_OUTCOME_COMMITTED || f->outcome == TX_OUTCOME_FORGOTTEN
+                   : f->outcome == TX_OUTCOME_ABORTED;
     if (a->id[0] == '\0' || a->result == WORKING || a->result == TX_EROLLBACK)
-        return f->rows == 0;
-    return (a->result == TX_OK || a->result == TX_ETIMEOUT) && f->rows == 1;
+        return f->copies[IN_TABLE] == 0;
+    return (a->result == TX_OK || a->result == TX_ETIMEOUT) && f->copies[IN_TABLE] == 1;
 }
 
 void job_load_check(struct job_load *l)
@@ -459,18 +517,19 @@ void job_load_check(struct job_load *l)
         assert_int_equal(world_process_wait(l->client[i], PATIENCE_MS), 0);
     memset(fates, 0, (records->n + 1) * sizeof *fates);
     await_outcomes(l, fates);
-    for (unsigned bank = 0; bank < 2; bank++)
-        count_all(l, fates, bank);
+    count_all(l, fates, JOB_POSTGRESQL);
+    count_all(l, fates, JOB_MARIADB);
 
     for (unsigned i = 1; i <= records->n; i++) {
         const struct attempt *a = &records->attempts[i];
         const struct fate *f = &fates[i];
 
-        if (f->jobs != f->rows || f->entries != f->rows || !is_true(a, f) || i == records->early)
+        if (f->copies[IN_LIST] != f->copies[IN_TABLE] || f->copies[IN_STREAM] != f->copies[IN_TABLE] ||
+            !is_true(a, f) || i == records->early)
             fail_msg("%u, %s of client_%u: result %d, outcome %d, %u rows, %u jobs, %u stream entries%s", i,
-                     a->id, a->client, a->result, f->outcome, f->rows, f->jobs, f->entries,
-                     i == records->early ? "; a worker had the job and saw no row" : "");
-        rows += f->rows;
+                     a->id, a->client, a->result, f->outcome, f->copies[IN_TABLE], f->copies[IN_LIST],
+                     f->copies[IN_STREAM], i == records->early ? "; a worker had the job and saw no row" : "");
+        rows += f->copies[IN_TABLE];
         interrupted += a->result != TX_OK;
     }
     for (unsigned i = 0; i < JOB_WORKERS; i++)

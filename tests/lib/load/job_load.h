@@ -9,11 +9,19 @@
 
 #include "tests/lib/kits/kit.h"
 
-/* A client's number is a sum of these, so there is one client for each combination. */
-enum { JOB_MARIADB = 1, JOB_REMOTE = 2, JOB_LOGGED = 4, JOB_CLIENTS = 8 };
+enum job_bank { JOB_POSTGRESQL, JOB_MARIADB }; /* the index in the kit's banks */
 
-/* Sets of clients, with a bit for each number. */
-enum { JOB_ALL = 0xff, JOB_ALL_POSTGRESQL = 0x55, JOB_ALL_MARIADB = 0xaa };
+/* How a client works. There is one client for each combination. */
+struct job_mode {
+    enum job_bank bank;
+    bool is_remote;         /* it inserts its row through an agent */
+    bool returns_if_logged; /* it commits with TXN_DECISION_LOGGED */
+};
+
+enum { JOB_CLIENTS = 8 };
+
+/* A set of clients has the bit 1 << number for each. */
+enum { JOB_ALL = (1 << JOB_CLIENTS) - 1 };
 
 enum { JOB_WORKERS = 4 }; /* each bank has a list and a stream */
 
@@ -31,6 +39,11 @@ struct job_span {
 /* The program must be able to run these as the clients "client" and "worker". */
 int job_load_client(int argc, char **argv);
 int job_load_worker(int argc, char **argv);
+
+/* Returns the number of the client with this mode. */
+unsigned job_load_find_client(struct job_mode mode);
+/* Returns the set of the bank's clients. */
+unsigned job_load_clients_of(enum job_bank bank);
 
 /* Starts the workers and clients on a settled kit, and waits until every client commits. */
 void job_load_begin(struct job_load *l, struct kit *k);
