@@ -19,6 +19,22 @@ ADD = "UPDATE accounts SET balance = balance + {} WHERE id = {}"
 BALANCE = "SELECT balance FROM accounts WHERE id = 1"
 
 
+@types.coroutine
+def with_hook(work, hook):
+    """Run a coroutine, and call the hook whenever it suspends."""
+    resume, value = work.send, None
+    while True:
+        try:
+            awaited = resume(value)
+        except StopIteration as done:
+            return done.value
+        hook()
+        try:
+            resume, value = work.send, (yield awaited)
+        except BaseException as exception:
+            resume, value = work.throw, exception
+
+
 def in_loop(test):
     """Run a coroutine function as a test. It fails if the loop logs an exception, or a task is left."""
     async def check(arguments):

@@ -3,33 +3,16 @@
 import asyncio
 import contextlib
 import itertools
-import types
 import weakref
 
 import anyio
 import assent
 import pytest
 from aio import (ADD, BALANCE, POOLS, count_descriptors_and_threads, count_sessions, fetch, in_loop, move,
-                 open_pools, stopped_backend, until)
+                 open_pools, stopped_backend, until, with_hook)
 from assent._native.libtx import libtx
 from banks import (BANK_A, BANKS, MOVED, UNCHANGED, admin, balances, before_next, count_prepared, sql, stopped,
                    txadmin)
-
-
-@types.coroutine
-def with_hook(work, hook):
-    """Run a coroutine, and call the hook whenever it suspends."""
-    resume, value = work.send, None
-    while True:
-        try:
-            awaited = resume(value)
-        except StopIteration as done:
-            return done.value
-        hook()
-        try:
-            resume, value = work.send, (yield awaited)
-        except BaseException as exception:
-            resume, value = work.throw, exception
 
 
 # Each of these runs `start(cancel)`, and lets that cancel it.

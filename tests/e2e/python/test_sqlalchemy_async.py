@@ -1,11 +1,10 @@
 """What only an AsyncSession can do: be cancelled, run beside others, and stream."""
 
 import asyncio
-import itertools
-import types
 
 import assent
 import pytest
+from aio import with_hook
 from assent.sqlalchemy import atomic
 from banks import BANK_A, MOVED, UNCHANGED, count_prepared
 from engines import ASYNC, Payee, Payer, open_banks, transfer
@@ -20,75 +19,105 @@ def banks(request, client):
         yield banks
 
 
-@types.coroutine
-def observed(work, on_suspension):
-    """Await a coroutine, and report each time that it suspends."""
-    resume, value = work.send, None
-    while True:
-        try:
-            awaited = resume(value)
-        except StopIteration:
-            return
-        on_suspension()
-        try:
-            resume, value = work.send, (yield awaited)
-        except BaseException as exception:
-            resume, value = work.throw, exception
+class Canceller:
+    """Cancels a coroutine's task at its suspension number `point`, and with `again` at every later one too."""
 
+    def __init__(self, point, again):
+        self.point, self.again, self.suspensions = point, again, 0
 
-@pytest.mark.parametrize("error", [None, LookupError])
-@pytest.mark.parametrize("again", [False, True], ids=["once", "again"])
-def test_a_cancellation_at_each_suspension(banks, error, again, monkeypatch):
-    async def block():
-        async with atomic(banks.client, banks.session, banks.engines) as t:
-            begun.append(t)
-            async with banks.session.begin_nested():
-                (await banks.session.get(Payer, 1)).balance -= 10
-            (await banks.session.get(Payee, 1)).balance += 10
-            if error:
-                raise error
-
-    async def run(point):
-        def cancel():
-            if (n := next(suspensions)) == point or (again and n > point):
-                asyncio.current_task().cancel()
-
-        async def cancelled():
-            await observed(block(), cancel)
-
-        suspensions = itertools.count()
-        task = asyncio.create_task(cancelled())
+    async def run(self, work):
+        """Run the coroutine in a task of its own, and return the finished task."""
+        task = asyncio.create_task(self._await(work))
         await asyncio.wait([task])
-        assert task.cancelled() or isinstance(task.exception(), error or type(None))
-        assert task.cancelled() == (next(suspensions) > point)
-        return task.cancelled()
+        assert task.cancelled() == (self.suspensions > self.point)
+        return task
 
-    async def warm_up():  # Otherwise each new connection would add suspensions, and shift the later ones.
-        async with atomic(banks.client, banks.session, banks.engines):
-            await banks.session.get(Payer, 1), await banks.session.get(Payee, 1)
+    async def _await(self, work):  # A task refuses a generator.
+        await with_hook(work, self._on_suspension)
 
-    # In a busy loop, newer versions of psycopg suspend even in a call that sends nothing.
-    monkeypatch.setattr("psycopg.waiting.MAX_BUSY_TIME", 0, raising=False)
-    point, moved, commits, was_commit_cancelled = 0, 0, [], False
-    event.listen(banks.maker, "after_commit", lambda session: commits.append(session.in_nested_transaction()))
-    while True:
-        banks.finish(warm_up())
-        begun, commits[:] = [], []
-        is_cancelled = banks.finish(run(point))
-        is_committed = bool(begun) and begun[0].is_committed
-        moved += 10 * is_committed
+    def _on_suspension(self):
+        if self.suspensions == self.point or (self.again and self.suspensions > self.point):
+            asyncio.current_task().cancel()
+        self.suspensions += 1
+
+
+class Transfers:
+    """Repeats a transfer whose block ends with `error`, if that is given, and checks what each run leaves."""
+
+    def __init__(self, banks, error):
+        self.banks, self.error = banks, error
+        self.transaction = None
+        self.commit_events = 0
+        self.moved = 0
+        self.has_cancelled_a_commit = False
+        event.listen(banks.maker, "after_commit", self._count_commit)
+
+    def _count_commit(self, session):
+        self.commit_events += not session.in_nested_transaction()
+
+    async def _warm_up(self):
+        """Open the connections, which would otherwise add suspensions and shift the later ones."""
+        session = self.banks.session
+        async with atomic(self.banks.client, session, self.banks.engines):
+            await session.get(Payer, 1)
+            await session.get(Payee, 1)
+
+    async def _transfer(self):
+        session = self.banks.session
+        async with atomic(self.banks.client, session, self.banks.engines) as self.transaction:
+            async with session.begin_nested():
+                (await session.get(Payer, 1)).balance -= 10
+            (await session.get(Payee, 1)).balance += 10
+            if self.error:
+                raise self.error
+
+    def run(self, canceller):
+        """Return whether the transfer was cancelled."""
+        banks = self.banks
+        banks.finish(self._warm_up())
+        self.transaction, self.commit_events = None, 0
+        task = banks.finish(canceller.run(self._transfer()))
+        is_committed = self.transaction is not None and self.transaction.is_committed
+        self.moved += 10 * is_committed
+        self.has_cancelled_a_commit |= task.cancelled() and is_committed
+
+        assert task.cancelled() or isinstance(task.exception(), self.error or type(None))
         assert (count_prepared(BANK_A), count_prepared(banks.bank)) == (0, 0)
-        assert banks.balances() == [1000 - moved, 1000 + moved]
-        assert banks.is_mariadb or commits.count(False) == is_committed
+        assert banks.balances() == [1000 - self.moved, 1000 + self.moved]
+        assert banks.is_mariadb or self.commit_events == is_committed
         assert not banks.session.in_transaction()
         banks.check_pools()
-        was_commit_cancelled |= is_cancelled and is_committed
-        if not is_cancelled and (error or was_commit_cancelled):
+        return task.cancelled()
+
+    def cancel_at_each_suspension(self, again):
+        point = 0
+        while self.run(Canceller(point, again)):
+            point += 1
+        assert point > 5
+
+
+@pytest.fixture
+def no_idle_suspensions(monkeypatch):
+    """In a busy loop, newer versions of psycopg suspend even in a call that sends nothing."""
+    monkeypatch.setattr("psycopg.waiting.MAX_BUSY_TIME", 0, raising=False)
+
+
+@pytest.mark.parametrize("again", [False, True], ids=["once", "again"])
+def test_a_cancellation_at_each_suspension(banks, again, no_idle_suspensions):
+    transfers = Transfers(banks, error=None)
+    # Repeat a series that has missed the commit. An early reply saves a suspension, and so can end it too soon.
+    for _ in range(50):
+        transfers.cancel_at_each_suspension(again)
+        if transfers.has_cancelled_a_commit:
             break
-        # An early reply saves a suspension, so a run can end before the point that was to hit its commit.
-        point += 1 if is_cancelled else -1
-        assert moved < 1000
-    assert point > 5 and not (error and moved)
+    assert transfers.has_cancelled_a_commit
+
+
+@pytest.mark.parametrize("again", [False, True], ids=["once", "again"])
+def test_a_cancellation_at_each_suspension_of_a_failing_block(banks, again, no_idle_suspensions):
+    transfers = Transfers(banks, error=LookupError)
+    transfers.cancel_at_each_suspension(again)
+    assert transfers.moved == 0
 
 
 def test_each_task_has_its_own_scoped_session(banks):
