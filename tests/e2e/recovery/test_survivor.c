@@ -177,7 +177,7 @@ TEST(test_backups_go_on_in_the_new_log)
     assert_shell("txadmin backup assent.backup", DONE, "is now assent.backup.before-restore-1");
     assert_shell("cmp good assent.backup.before-restore-1", DONE, "");
     follow("to keep several backups", "assent.backup");
-    follow("writes to standard output", "assent.backup");
+    assert_shell("txadmin backup - --previous=- <assent.backup >out && mv out assent.backup", DONE, "");
     assert_shell("test ! -e assent.backup.before-restore-2", DONE, "");
 }
 
