@@ -1,4 +1,4 @@
-# Makes a group of three or five machines match inventory.yml. See docs/operations/install.md.
+# Makes a group of three or five machines match inventory.yml. See README.md.
 #
 # A failed step stops the changes on all machines, but not the playbook, so that the last play still saves the folders
 # and runs doctor. Only a failed upgrade ends it at once. Differences are hidden, because the files hold secrets.
