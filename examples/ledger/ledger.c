@@ -9,13 +9,20 @@ enum { ATTEMPTS = 10, DEADLINE_MS = 2000 };
 /* A transaction's own reasons to roll back. They are positive, so that they differ from libtx's codes. */
 enum { FAILED = 1, ALREADY, REFUSED };
 
+struct customer {
+    long id;
+    int shard; /* a guess, until lock_customer() has confirmed it */
+};
+
 /* The argument of a transaction's function. */
 struct job {
     struct ledger *ledger;
     struct payment payment;
-    long customer, balance;
-    int shard;
-    PGconn *conns[SHARD_LIMIT]; /* of the present attempt */
+    struct customer payer, payee; /* of the payment */
+    struct customer customer;     /* who opens an account, or moves */
+    long balance;                 /* of the new account */
+    int destination;              /* of the move */
+    PGconn *conns[SHARD_LIMIT];   /* of the present attempt */
 };
 
 static int give_up(struct tx_error *e, int result, const char *why)
@@ -66,20 +73,21 @@ static int first_shard(const struct ledger *ledger, long id)
     return (int)(id % ledger->n_shards);
 }
 
-static int guess_shard(const struct ledger *ledger, long customer)
+static struct customer guess_shard(const struct ledger *ledger, long id)
 {
-    int hint = ledger->hints[customer % HINT_LIMIT];
+    int hint = ledger->hints[id % HINT_LIMIT];
 
-    return hint != 0 ? hint - 1 : first_shard(ledger, customer);
+    return (struct customer){.id = id, .shard = hint != 0 ? hint - 1 : first_shard(ledger, id)};
 }
 
 /* Locks the customer's row on the shard that was guessed, and reads the balance. If the guess was wrong, it
- * corrects the hint and returns TX_EBUSY, so that libtx calls the transaction's function again. */
-static int lock_customer(struct job *job, long customer, int shard, long *balance, struct tx_error *e)
+ * makes a better one and returns TX_EBUSY, so that libtx calls the transaction's function again. */
+static int lock_customer(struct job *job, struct customer *c, long *balance, struct tx_error *e)
 {
     const char *sql = "SELECT balance, coalesce(moved_to, -1) FROM customers WHERE id = $1 FOR UPDATE";
+    int first = first_shard(job->ledger, c->id);
     long row[2];
-    int n_rows = query(job->conns[shard], sql, 1, &customer, row);
+    int n_rows = query(job->conns[c->shard], sql, 1, &c->id, row);
 
     if (n_rows < 0)
         return FAILED;
@@ -89,9 +97,10 @@ static int lock_customer(struct job *job, long customer, int shard, long *balanc
     }
     /* Only the first shard can prove that there is no such customer. Another shard may not have committed its
      * part of a move yet. */
-    if (n_rows == 0 && shard == first_shard(job->ledger, customer))
+    if (n_rows == 0 && c->shard == first)
         return give_up(e, REFUSED, "there is no such customer");
-    job->ledger->hints[customer % HINT_LIMIT] = n_rows == 1 ? (int)row[1] + 1 : 0;
+    c->shard = n_rows == 1 ? (int)row[1] : first;
+    job->ledger->hints[c->id % HINT_LIMIT] = c->shard + 1;
     return give_up(e, TX_EBUSY, "the customer has moved");
 }
 
@@ -123,13 +132,13 @@ static int open_account(txn *t, void *arg, struct tx_error *e)
 {
     const char *sql = "INSERT INTO customers VALUES ($1, $2) ON CONFLICT DO NOTHING";
     struct job *job = arg;
-    int shard = first_shard(job->ledger, job->customer);
+    int shard = first_shard(job->ledger, job->customer.id);
     int rc = enlist_shards(t, job, 1U << shard, e);
     int n_rows;
 
     if (rc != TX_OK)
         return rc;
-    n_rows = query(job->conns[shard], sql, 2, (long[]){job->customer, job->balance}, NULL);
+    n_rows = query(job->conns[shard], sql, 2, (long[]){job->customer.id, job->balance}, NULL);
     if (n_rows == 0)
         return give_up(e, ALREADY, "the customer exists");
     return n_rows == 1 ? TX_OK : FAILED;
@@ -137,7 +146,7 @@ static int open_account(txn *t, void *arg, struct tx_error *e)
 
 enum answer ledger_open(struct ledger *ledger, long customer, long balance, struct tx_error *e)
 {
-    return run(&(struct job){.ledger = ledger, .customer = customer, .balance = balance}, open_account, e);
+    return run(&(struct job){.ledger = ledger, .customer.id = customer, .balance = balance}, open_account, e);
 }
 
 /* Paying */
@@ -159,48 +168,50 @@ static int record_payment(PGconn *conn, const struct payment *p, struct tx_error
     return n_rows == 1 ? give_up(e, ALREADY, "the payment was made before") : FAILED;
 }
 
-static int add_money(struct job *job, long customer, int shard, long amount, struct tx_error *e)
+static int add_money(struct job *job, struct customer *c, struct tx_error *e)
 {
     const char *sql = "UPDATE customers SET balance = balance + $2 WHERE id = $1";
+    long amount = c == &job->payee ? job->payment.amount : -job->payment.amount;
     long balance = 0;
-    int rc = lock_customer(job, customer, shard, &balance, e);
+    int rc = lock_customer(job, c, &balance, e);
 
     if (rc != TX_OK)
         return rc;
     if (balance < -amount)
         return give_up(e, REFUSED, "the payer has too little money");
-    return query(job->conns[shard], sql, 2, (long[]){customer, amount}, NULL) == 1 ? TX_OK : FAILED;
+    return query(job->conns[c->shard], sql, 2, (long[]){c->id, amount}, NULL) == 1 ? TX_OK : FAILED;
 }
 
 static int pay(txn *t, void *arg, struct tx_error *e)
 {
     struct job *job = arg;
-    const struct payment *p = &job->payment;
     /* Lock the customer with the lower id first, so that two payments cannot deadlock. */
-    long low = p->payer < p->payee ? p->payer : p->payee;
-    long high = p->payer < p->payee ? p->payee : p->payer;
-    long to_low = low == p->payee ? p->amount : -p->amount;
-    int low_shard = guess_shard(job->ledger, low);
-    int high_shard = guess_shard(job->ledger, high);
-    int payment_shard = first_shard(job->ledger, p->id);
-    int rc = enlist_shards(t, job, 1U << low_shard | 1U << high_shard | 1U << payment_shard, e);
+    struct customer *low = job->payer.id < job->payee.id ? &job->payer : &job->payee;
+    struct customer *high = low == &job->payer ? &job->payee : &job->payer;
+    int payment_shard = first_shard(job->ledger, job->payment.id);
+    int rc = enlist_shards(t, job, 1U << low->shard | 1U << high->shard | 1U << payment_shard, e);
 
     if (rc == TX_OK)
-        rc = record_payment(job->conns[payment_shard], p, e);
+        rc = record_payment(job->conns[payment_shard], &job->payment, e);
     if (rc == TX_OK)
-        rc = add_money(job, low, low_shard, to_low, e);
+        rc = add_money(job, low, e);
     if (rc == TX_OK)
-        rc = add_money(job, high, high_shard, -to_low, e);
+        rc = add_money(job, high, e);
     return rc;
 }
 
 enum answer ledger_pay(struct ledger *ledger, struct payment payment, struct tx_error *e)
 {
+    struct job job = {.ledger = ledger,
+                      .payment = payment,
+                      .payer = guess_shard(ledger, payment.payer),
+                      .payee = guess_shard(ledger, payment.payee)};
+
     if (payment.payer == payment.payee || payment.amount == 0) {
         give_up(e, REFUSED, "a payment needs two customers and an amount");
         return ANSWER_REFUSED;
     }
-    return run(&(struct job){.ledger = ledger, .payment = payment}, pay, e);
+    return run(&job, pay, e);
 }
 
 /* Moving a customer */
@@ -211,29 +222,31 @@ static int move(txn *t, void *arg, struct tx_error *e)
     const char *arrive = "INSERT INTO customers VALUES ($1, $2)"
                          " ON CONFLICT (id) DO UPDATE SET balance = $2, moved_to = NULL";
     struct job *job = arg;
-    int from = guess_shard(job->ledger, job->customer);
-    int to = job->shard;
+    int from = job->customer.shard;
+    int to = job->destination;
     long balance = 0;
     int rc = enlist_shards(t, job, 1U << from | 1U << to, e);
 
     if (rc == TX_OK)
-        rc = lock_customer(job, job->customer, from, &balance, e);
+        rc = lock_customer(job, &job->customer, &balance, e);
     if (rc != TX_OK)
         return rc;
     if (from == to)
         return give_up(e, ALREADY, "the customer is on this shard");
-    if (query(job->conns[from], leave, 2, (long[]){job->customer, to}, NULL) != 1)
+    if (query(job->conns[from], leave, 2, (long[]){job->customer.id, to}, NULL) != 1)
         return FAILED;
-    if (query(job->conns[to], arrive, 2, (long[]){job->customer, balance}, NULL) != 1)
+    if (query(job->conns[to], arrive, 2, (long[]){job->customer.id, balance}, NULL) != 1)
         return FAILED;
     return TX_OK;
 }
 
 enum answer ledger_move(struct ledger *ledger, long customer, int shard, struct tx_error *e)
 {
+    struct job job = {.ledger = ledger, .customer = guess_shard(ledger, customer), .destination = shard};
+
     if (shard >= ledger->n_shards) {
         give_up(e, REFUSED, "there is no such shard");
         return ANSWER_REFUSED;
     }
-    return run(&(struct job){.ledger = ledger, .customer = customer, .shard = shard}, move, e);
+    return run(&job, move, e);
 }

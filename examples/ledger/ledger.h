@@ -13,7 +13,8 @@ struct ledger {
     tx_client *client;
     int n_shards; /* it must be the same in all processes, and must never change */
     struct pool shards[SHARD_LIMIT];
-    /* The shard where a customer was seen last, plus 1; 0: unknown. A wrong hint only costs a retry. */
+    /* The shard where a customer was seen last, plus 1; 0: unknown. Customers can share an entry, because
+     * a wrong hint only costs a retry. */
     atomic_int hints[HINT_LIMIT];
 };
 

@@ -203,13 +203,10 @@ static bool run_find_failure(struct txn *t, int rc, const struct tx_error *own, 
 {
     *cause = (struct tx_cause){0};
     if (txn_is_expired(t)) {
+        const char *unenlisted = t->unenlisted.error.code != TX_OK ? t->unenlisted.resource : "";
+
         (void)run_find_cause(t, rc, own, e, cause); /* finds the resource of the cancelled statement */
-        *cause = txn_explain_expiry(t,
-                                    *cause->resource != '\0'            ? cause->resource
-                                    : t->unenlisted.error.code != TX_OK ? t->unenlisted.resource
-                                                                        : "",
-                                    e);
-        t->run->sequel = RUN_GIVE_UP;
+        *cause = txn_time_out(t, *cause->resource != '\0' ? cause->resource : unenlisted, e);
         return true;
     }
     if (txn_check(t, e) != TX_OK) {
@@ -233,6 +230,17 @@ static int run_judge_end(const struct txn *t, int rc)
     return tx_result_of(rc) == TX_RESULT_COMMITTED ? TX_OK : rc;
 }
 
+/* Returns the cause of a failed commit. txn_cause() calls each timeout final, so that no helper retries it. But
+ * a later call can succeed if the deadline or the coordinators were to blame. */
+static struct tx_cause run_get_end_cause(const struct txn *t)
+{
+    struct tx_cause cause = t->cause;
+
+    if (!t->is_timed_out)
+        txn_cause(t, &cause, sizeof cause);
+    return cause;
+}
+
 /* Calls the function, and ends the transaction unless the function has. Returns a result of txn_run(), and sets
  * the report's cause and result. */
 static int run_work(struct run *r, struct txn *t, struct tx_error *e)
@@ -252,23 +260,21 @@ static int run_work(struct run *r, struct txn *t, struct tx_error *e)
         rc = e->code;
         if (rc == TX_OK)
             err_set(e, TX_EROLLBACK, "rolled back by the function");
-        else if (open_txns_is_interrupted(&t->listed)) /* txn_cause() would call even the deadline final */
-            *cause = t->cause;
         else
-            txn_cause(t, cause, sizeof *cause);
+            *cause = run_get_end_cause(t);
     } else if (run_find_failure(t, rc, &own, e, cause)) {
         rc = txn_rollback(t, &end);
         if (rc != TX_OK && t->may_be_committed)
             *e = end;
     } else if ((rc = txn_commit(t, TXN_COMPLETED, e)) != TX_OK) {
-        txn_cause(t, cause, sizeof *cause);
+        *cause = run_get_end_cause(t);
     }
     rc = run_judge_end(t, rc);
     if (rc != TX_EROLLBACK)
         *cause = (struct tx_cause){0};
     if (!t->over || txn_is_final(t) || r->has_lost_work)
         cause->is_temporary = 0;
-    if (open_txns_is_interrupted(&t->listed))
+    if (t->is_timed_out)
         r->sequel = RUN_GIVE_UP;
     return rc;
 }

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "libtx/shared/util/crash_point.h"
 #include "libtx/txn/commit/commit_internal.h"
@@ -11,7 +12,7 @@ enum { DOUBT_TEXT_SIZE = 8192 }; /* enough for the address and the reason of eac
 
 enum {
     /* The end of the commit timeout that is reserved for asking only for the decision, in case the remote
-     * branches are slow to finish. */
+     * branches are slow to finish. Before a near deadline, half of the time is reserved. */
     DECIDED_MS = 1000,
 };
 
@@ -24,15 +25,15 @@ void commit_enter_decide(struct commit *c)
     bool direct = commit_count(c, BRANCH_DIRECT, BRANCH_PREPARED) > 0;
     bool logged = c->until == UNTIL_LOGGED && !commit_has_order(c);
     enum wire_wait wait = direct || logged ? WAIT_DECIDED : WAIT_COMPLETED;
-    uint64_t deadline_ms = c->deadline_ms;
+    uint64_t deadline_ms = c->deadline_ms, left_ms = (uint64_t)rpcs_poll_ms(c->deadline_ms);
     struct tx_error e;
     int rc;
 
     crash_point(CRASH_CLIENT_ALL_PREPARED);
     if (c->until == UNTIL_LOGGED && !logged)
         c->until = UNTIL_ORDERED;
-    if (wait == WAIT_COMPLETED && deadline_ms > clock_now_ms() + 2 * DECIDED_MS)
-        deadline_ms -= DECIDED_MS;
+    if (wait == WAIT_COMPLETED && (left_ms / 2 > DECIDED_MS || c->txn->deadline_ms != 0))
+        deadline_ms -= MIN(left_ms / 2, DECIDED_MS);
     if (!direct && c->txn->lock_requests == 0) /* batching would delay lock release */
         rpcs_expect_decision(c->txn->client->rpcs, c->txn->waiter);
     rc = commit_send_request(c, VERDICT_COMMIT, wait,

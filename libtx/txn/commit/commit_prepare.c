@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "libtx/shared/util/crash_point.h"
 #include "libtx/txn/commit/commit_internal.h"
@@ -21,6 +22,7 @@ static void commit_ask_identity(struct commit *c)
 {
     uint64_t deadline_ms = txn_limit_wait(c->txn, clock_now_ms() + IDENTIFY_WAIT_MS);
 
+    c->deadline_ms = MAX(c->deadline_ms, deadline_ms);
     c->identifying->is_identified = true;
     (void)identify_start(&c->rpc, c->txn->client, c->txn->waiter, c->identifying->resource, deadline_ms);
 }
@@ -157,7 +159,7 @@ static bool commit_ready(struct commit *c)
     struct txn *t = c->txn;
 
     if (txn_is_expired(t)) {
-        c->cause = txn_explain_expiry(t, "", &c->error);
+        c->cause = txn_time_out(t, "", &c->error);
         c->code = TX_EROLLBACK;
     } else if (t->join != NULL && clock_now_ms() > t->join->until_ms) {
         const char *outage = tx_explain_timeout(t->client, (unsigned)(clock_now_ms() - t->begun_ms));

@@ -73,11 +73,12 @@ const char *tx_explain_timeout(tx_client *client, unsigned timeout_ms)
     return "the coordinators do not answer, see txadmin doctor";
 }
 
-struct tx_cause txn_explain_expiry(const struct txn *t, const char *resource, struct tx_error *e)
+struct tx_cause txn_time_out(struct txn *t, const char *resource, struct tx_error *e)
 {
     uint64_t age_ms = clock_now_ms() - t->begun_ms;
     const char *outage = tx_explain_timeout(t->client, (unsigned)MIN(age_ms, t->timeout_ms));
 
+    t->is_timed_out = true;
     if (!txn_ends_at_deadline(t))
         err_set(e, TX_EROLLBACK,
                 "rolled back: the transaction is %llu ms old, and has exceeded its timeout of %u ms; %s",
@@ -85,7 +86,7 @@ struct tx_cause txn_explain_expiry(const struct txn *t, const char *resource, st
                 outage != NULL ? outage : "shorten it, or raise the timeout");
     else
         err_set(e, TX_EROLLBACK, "rolled back: the deadline has passed%s%s%s%s",
-                *resource != '\0' ? " during a statement on " : "", resource, outage != NULL ? "; " : "",
+                *resource != '\0' ? " while waiting for " : "", resource, outage != NULL ? "; " : "",
                 outage != NULL ? outage : "");
     return cause_blame((struct tx_cause){.is_temporary = outage != NULL || txn_ends_at_deadline(t)}, resource);
 }

@@ -17,8 +17,8 @@ bool txn_is_past_deadline(const struct txn *t);
 /* Returns when a wait that begins now must end. That is `until_ms`, unless the deadline comes first. */
 uint64_t txn_limit_wait(const struct txn *t, uint64_t until_ms);
 
-/* Sets `e` to TX_EROLLBACK for an expired transaction, and returns the cause. `resource` is the one that the
- * transaction was waiting for, or "". */
-struct tx_cause txn_explain_expiry(const struct txn *t, const char *resource, struct tx_error *e);
+/* Notes that an expired transaction must roll back, sets `e`, and returns the cause. `resource` is the one that
+ * the transaction was waiting for, or "". */
+struct tx_cause txn_time_out(struct txn *t, const char *resource, struct tx_error *e);
 
 #endif

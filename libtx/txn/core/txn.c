@@ -350,7 +350,8 @@ void txn_cause(const txn *t, struct tx_cause *cause, size_t size)
     int bare_code = t->bare_code;
     struct tx_cause known = bare_code != TX_OK ? cause_of_code(bare_code) : t->cause;
 
-    known.is_temporary = known.is_temporary && !txn_is_final(t) && !open_txns_is_final_victim(&t->listed);
+    known.is_temporary =
+        known.is_temporary && !txn_is_final(t) && !t->is_timed_out && !open_txns_is_final_victim(&t->listed);
     memset(cause, 0, size);
     memcpy(cause, &known, MIN(size, sizeof known));
 }

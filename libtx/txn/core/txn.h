@@ -35,7 +35,8 @@ struct txn {
     char text[TXID_TEXT_SIZE]; /* "" if the id is private */
     bool logged;               /* the coordinator must log the outcome, for example after txn_id() or a lock */
     bool unlogged; /* the transaction ended without a record in the ledger, so there is no outcome to look up */
-    bool is_id_known; /* the program has read the id */
+    bool is_id_known;  /* the program has read the id */
+    bool is_timed_out; /* it is rolled back for its age, so no helper may retry it by itself */
     bool over;
     bool may_be_committed; /* it is over, and not certain to be rolled back everywhere */
     bool watches_writes;   /* see txn_watch_writes() */

@@ -205,6 +205,16 @@ TEST(another_instance_follows_a_customer_who_has_moved)
     assert_int_equal(world_sql_number(shards[0], "SELECT balance FROM customers WHERE id = 0"), BALANCE - 10);
 }
 
+TEST(customers_who_share_a_hint_can_pay_each_other)
+{
+    struct instance *in = &instances[0];
+
+    assert_answer(insist(in, "open 65536 0"), "done", "");
+    assert_answer(insist(in, "move 0 2"), "done", "");
+    assert_answer(insist(in, "pay 1 0 65536 5"), "done", "");
+    assert_int_equal(balance(65536), 5);
+}
+
 /* Under load */
 
 static int payer(int payment)

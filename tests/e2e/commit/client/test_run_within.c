@@ -1,5 +1,5 @@
 /* test_run_within: the report and the deadline of txn_run_within(). No test measures time. Instead, the
- * client's own limits are an hour, so a wait that ignores the deadline hangs its test. */
+ * client's timeouts are an hour, so a test hangs if the library waits for one of them. */
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>
@@ -164,7 +164,7 @@ TEST(the_deadline_cancels_a_statement)
     const struct statement sleeps[] = {{A, "SELECT pg_sleep(3600)"}, {B, "DO SLEEP(3600)"}};
 
     assert_rollback(run_on(patient, write_and_query, &sleeps[A], 0, LIMIT_MS),
-                    "the deadline has passed during a statement on bank_a",
+                    "the deadline has passed while waiting for bank_a",
                     (struct tx_cause){"bank_a", .is_temporary = 1});
     assert_int_equal(report.attempts, 1);
     assert_int_equal(run_on(patient, write_and_query, &sleeps[B], 0, LIMIT_MS), TX_EROLLBACK);
@@ -290,17 +290,28 @@ TEST(a_frozen_agents_vote_leaves_doubt_with_the_id)
     tx_client_close(patient);
 }
 
+static int write_only_remotely(txn *t, void *arg, struct tx_error *error)
+{
+    (void)arg;
+    return txn_exec(t, "bank_a", WRITE, 0, NULL, NULL, error) ||
+           txn_exec(t, "bank_b", WRITE, 0, NULL, NULL, error);
+}
+
 TEST(a_decided_commit_is_a_commit_at_the_deadline)
 {
+    txn_work *const works[] = {write_directly_and_remotely, write_only_remotely};
     tx_client *patient = open_patient_client();
 
-    world_process_kill(kit.agent[B]);
-    world_process_start_ready(kit.agent[B], "ASSENT_CRASH=agent.before_commit=kill");
-    kit_await_agents(&kit);
-    assert_int_equal(run_on(patient, write_directly_and_remotely, NULL, 0, 2 * LIMIT_MS), TX_OK);
-    world_process_kill(kit.agent[B]);
-    world_process_start_ready(kit.agent[B], NULL);
-    assert_receipts(2);
+    for (size_t i = 0; i < sizeof works / sizeof *works; i++) {
+        world_process_kill(kit.agent[B]);
+        world_process_start_ready(kit.agent[B], "ASSENT_CRASH=agent.before_commit=kill");
+        kit_await_agents(&kit);
+        assert_int_equal(run_on(patient, works[i], NULL, 0, 2000), TX_OK);
+        world_process_kill(kit.agent[B]);
+        world_process_start_ready(kit.agent[B], NULL);
+        assert_receipts(2);
+        forget_receipts();
+    }
     tx_client_close(patient);
 }
 
@@ -321,12 +332,13 @@ TEST(a_timeout_blames_silent_coordinators)
 
     timeout_ms = LIMIT_MS;
     for (size_t i = 0; i < sizeof works / sizeof *works; i++) {
-        int rc = run_on(client, works[i], NULL, 1, 0);
+        int rc = run_on(client, works[i], NULL, 0, 0);
 
         world_process_signal(kit.coordinator, SIGCONT);
         assert_int_equal(rc, TX_EROLLBACK);
         assert_non_null(strstr(e.msg, "the coordinators do not answer"));
         assert_null(strstr(e.msg, "shorten"));
+        assert_int_equal(report.attempts, 1);
         assert_true(report.cause.is_temporary);
     }
 }
