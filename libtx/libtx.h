@@ -151,7 +151,7 @@ struct tx_client_options {
     /* No key and no encryption, for coordinators on this machine only. 1 means on. Default:
      * $ASSENT_INSECURE. */
     int insecure;
-    /* With TXN_DECISION_LOGGED, a commit returns one round trip earlier; libtx(3) has the risks. 1 means on,
+    /* With TXN_DECISION_LOGGED, a commit returns one round trip earlier; the C guide has the risks. 1 means on,
      * and -1 off. Default: $ASSENT_PARALLEL_COMMIT, else off. */
     int parallel_commit;
     /* Whether txn_run() reopens a lost connection, without its session state: "always" or "never". Default:
@@ -317,12 +317,16 @@ struct txn_report {
  * deadline. At the deadline the library cancels a running statement, and stops waiting for coordinators and
  * databases. The result is then one of those of txn_run(): a commit, a rollback with a temporary cause, or
  * TX_EINDOUBT with the id. Agents finish any branch that remains, and so the changes of such a commit may
- * appear a little later.
+ * appear a little later. A transaction that writes to only one resource has no id, unless `work` calls
+ * txn_id().
  *
  * A step that must still end, such as the rollback, gets 0.2 s. So if several servers hang, the call can return
- * about a second late. An agent gets 2 s to confirm the rollback of a CALL in MariaDB, which could have
- * committed. The library cannot interrupt the function's own waits, as for a pool or a new connection. Limit
- * those with txn_time_left_ms(). A connection that the library reopens keeps its own connect timeout.
+ * about a second late. The library cannot interrupt the function's own waits, as for a pool or a new
+ * connection, so limit those with txn_time_left_ms(). These rare waits also have limits of their own:
+ * - An agent gets 2 s to confirm the rollback of a CALL in MariaDB, which could have committed.
+ * - A connection that the library reopens keeps its own connect timeout.
+ * - The library waits for a server to accept a request to cancel, if the statement belongs to a deadlock's
+ *   victim, or if `work` has returned while it was running. For PostgreSQL, set tcp_user_timeout to limit that.
  *
  * `work` can have its own failure count as temporary, for example if its pool is empty: it sets error->code to
  * TX_EBUSY, and returns that code. */

@@ -37,7 +37,7 @@ type Options struct {
 	Keys string
 	// No key and no encryption, for coordinators on this machine only. Default: $ASSENT_INSECURE.
 	Insecure bool
-	// With NoWait(), a commit returns one round trip earlier; libtx(3) has the risks. Default:
+	// With NoWait(), a commit returns one round trip earlier; the C guide has the risks. Default:
 	// $ASSENT_PARALLEL_COMMIT, else off.
 	ParallelCommit *bool
 	// After a connect timeout without an answer, calls that need a coordinator "wait", or "fail" at once. Default:

@@ -1,5 +1,9 @@
 /* part: how the leader calls its parts. Lower folders never include or call a higher one: parts.c lists every
- * part, and fills in the hooks. */
+ * part, and fills in the hooks.
+ *
+ * A part is a file with state of its own, to which struct leader has a pointer. The file ends with its struct
+ * leader_part. A part does no I/O and reads no clock, because the simulator runs it too. Its state is lost when
+ * the node stops leading, so anything that must last belongs in the ledger. */
 #ifndef ASSENT_LEADER_CORE_PART_H
 #define ASSENT_LEADER_CORE_PART_H
 

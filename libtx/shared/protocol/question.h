@@ -1,5 +1,9 @@
 /* question: the questions that the leader asks an agent about a resource, and their answers. Both are JSON
- * objects: a question travels in a TASK_INSPECT, its answer in a REPORT_ANSWER. */
+ * objects: a question travels in a TASK_INSPECT, its answer in a REPORT_ANSWER.
+ *
+ * A new question needs a kind before QUESTION_UNKNOWN, a case in question_form() and in the agent's
+ * question_handler(), and a higher WIRE_VERSION. The reader recognises a kind by the JSON member that its form
+ * names, so no other question may have that member. The leader asks with leader_inspect(). */
 #ifndef ASSENT_PROTOCOL_QUESTION_H
 #define ASSENT_PROTOCOL_QUESTION_H
 

@@ -40,7 +40,7 @@ export interface ClientOptions {
   commitTimeoutMs?: number;
   /** No key and no encryption, for coordinators on this machine only. Default: `$ASSENT_INSECURE`. */
   insecure?: boolean;
-  /** With `wait: false`, a commit returns one round trip earlier; libtx(3) has the risks. Default:
+  /** With `wait: false`, a commit returns one round trip earlier; the C guide has the risks. Default:
    * `$ASSENT_PARALLEL_COMMIT`, else off. */
   parallelCommit?: boolean;
   /** Declares that plain SELECTs write nothing in MariaDB or MySQL, not even through a view. Default:

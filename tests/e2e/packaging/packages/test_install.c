@@ -174,7 +174,7 @@ TEST(test_pkg_config)
     free(version);
 }
 
-/* The flags that libtx(3) gives for static linking. */
+/* The flags that the C guide gives for static linking. */
 #define STATIC_FLAGS "-l:libtx.a -Wl,--as-needed $(pkg-config --static --cflags --libs libtx)"
 
 static void compile_in(const char *folder, const char *name, const char *output, const char *flags)

@@ -275,7 +275,7 @@ public final class Options {
         }
 
         /**
-         * With {@code returnWhenLogged()}, a commit returns one round trip earlier; libtx(3) has the risks.
+         * With {@code returnWhenLogged()}, a commit returns one round trip earlier; the C guide has the risks.
          * Default: {@code $ASSENT_PARALLEL_COMMIT}, else off.
          */
         public Builder parallelCommit(Boolean value) {
