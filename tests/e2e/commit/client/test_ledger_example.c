@@ -215,6 +215,19 @@ TEST(customers_who_share_a_hint_can_pay_each_other)
     assert_int_equal(balance(65536), 5);
 }
 
+/* The payment and its payer are on the last shard, and its payee is on the first. */
+TEST(takes_connections_in_the_order_of_the_shards)
+{
+    const char *rolled_back =
+        "SELECT count(*) FROM pg_stat_activity WHERE usename = 'app' AND query = 'ROLLBACK'";
+    long long before = world_sql_number(shards[2], "%s", rolled_back);
+
+    world_server_stop(shards[0]);
+    assert_answer(ask(&instances[0], "pay 2 2 3 5"), "retry", "shard_0");
+    assert_int_equal(world_sql_number(shards[2], "%s", rolled_back), before);
+    world_server_start(shards[0]);
+}
+
 /* Under load */
 
 static int payer(int payment)
