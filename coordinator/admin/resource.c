@@ -472,13 +472,13 @@ static void test_agent(void *arg, const char *agent)
 
 /* Adds a failed check, and returns true, if the leader doubts the server. Only the leader knows which commits
  * the server must have. */
-static bool add_commits_check(const struct leader *ld, const char *name, cJSON *checks)
+static bool add_commits_check(const struct leader *ld, const char *name, bool is_pending, cJSON *checks)
 {
     const char *problem = lineage_problem(ld, name);
     char text[TEXT_LIMIT + 64], remedy[NAME_LIMIT + 96];
     cJSON *check;
 
-    if (!cJSON_IsArray(checks) || (problem == NULL && !lineage_is_pending(ld, name)))
+    if (!cJSON_IsArray(checks) || (problem == NULL && !is_pending))
         return false;
     if (problem == NULL) {
         snprintf(text, sizeof text, "the check of the server's commits has not ended");
@@ -514,20 +514,24 @@ static void end_test(struct admin_request *rq)
 {
     const char *name = rq->state;
     cJSON *agents = cJSON_AddArrayToObject(rq->answer, "agents");
+    const struct leader *ld = rq->with->leader;
+    bool is_pending = lineage_is_pending(ld, name);
     uint64_t failed = 0;
 
+    for (const struct agent_reply *r = rq->replies; r != NULL; r = r->next)
+        failed += count_failed_checks(json_member(r->answer, "checks"));
+    /* A test has a connection of its own, so it can pass before the agents have reconnected to a new server. */
+    is_pending |= failed == 0 && lineage_is_unchecked(ld, name);
     for (const struct agent_reply *r = rq->replies; r != NULL; r = r->next) {
-        cJSON *checks = json_member(r->answer, "checks"), *item = cJSON_CreateObject();
+        cJSON *item = cJSON_CreateObject();
 
-        failed += count_failed_checks(checks);
-        failed += add_commits_check(rq->with->leader, name, checks);
+        failed += add_commits_check(ld, name, is_pending, json_member(r->answer, "checks"));
         cJSON_AddStringToObject(item, "agent", r->agent);
         admin_add_reply(item, "tested", r);
         cJSON_AddItemToArray(agents, item);
     }
     json_add_number(rq->answer, "failed", failed);
-    rq->is_early =
-        (failed > 0 && !leader_is_active(rq->with->leader)) || lineage_is_pending(rq->with->leader, name);
+    rq->is_early = (failed > 0 && !leader_is_active(ld)) || is_pending;
 }
 
 static int explain_missing_agent(const struct admin_request *rq, const char *name, struct tx_error *e)

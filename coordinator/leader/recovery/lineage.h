@@ -50,6 +50,9 @@ bool lineage_catch_up(struct leader *ld, const char *resource);
 /* Returns whether lineage_problem() may be outdated, because that check or the one of a refused server has not
  * ended. */
 bool lineage_is_pending(const struct leader *ld, const char *resource);
+/* Returns whether the server has neither passed nor failed a check since an operator has requested one, for
+ * example because its agents have not reconnected yet. */
+bool lineage_is_unchecked(const struct leader *ld, const char *resource);
 /* Returns why the resource's server is not trusted to have all commits, or NULL. */
 const char *lineage_problem(const struct leader *ld, const char *resource);
 /* Returns whether the server may have all the data in spite of the problem, as if another database answers. */

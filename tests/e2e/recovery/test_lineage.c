@@ -229,6 +229,23 @@ TEST(test_a_restored_copy_takes_no_new_commit)
 }
 WITH_MARIADB(test_a_restored_copy_takes_no_new_commit);
 
+/* An agent pauses between its attempts to reconnect, but tests a resource on a connection of its own. */
+TEST(test_an_operator_tests_a_copy_before_the_agent_has_reconnected)
+{
+    struct world_server *copy = world_server_copy(kit.world, "copy", kit.bank[1]);
+
+    leave_prepared();
+    finish_and_forget();
+    world_server_kill(kit.bank[1]);
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "cannot reach");
+    world_sleep_ms(3000); /* lets those pauses grow */
+    world_server_take_over(copy, kit.bank[1]);
+    kit.bank[1] = copy;
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), 3, "commits");
+    world_sql(kit.bank[1], "INSERT INTO receipts VALUES ('%s')", id);
+    accept_server();
+}
+
 /* The server crashes with a branch that was never decided, and that the ledger has forgotten. */
 TEST(test_a_crash_needs_no_operator, .only_if = shows_wal)
 {
