@@ -261,7 +261,11 @@ TEST(test_resolve_commit)
 TEST(test_a_part_of_an_id_names_a_transaction)
 {
     char first[KIT_ID_SIZE], second[KIT_ID_SIZE], group[17], words[256], *dash;
-    tx_client *client = kit_default_client(&kit);
+    /* The client does not know the branch that is prepared by hand, so it sends few heartbeats. With the
+     * default session timeout, the leader would take that for silence, and roll the branch back. */
+    tx_client *client =
+        kit_open_client(kit.world, (struct tx_client_options){.session_timeout_ms = 3600000,
+                                                              .transaction_timeout_ms = 3600000});
     PGconn *conn = kit_connect(&kit, 0);
     txn *t = kit_begin(client);
 
