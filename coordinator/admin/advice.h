@@ -1,11 +1,11 @@
 /* advice: recommends to an operator what to do with a transaction. Pure.
  *
- * The functions apply in the order of this file, and the first advice counts. The last one, advise(), is for a
- * transaction whose decision is lost, because the group was restored from an older backup.
+ * Call the functions in the order in which they stand here, and take the first advice. The last one, advise(),
+ * is for a transaction whose decision is lost, because the group was restored from an older backup.
  *
  * The lost group reported "committed" to an application, and committed any branch, only after it had decided
- * COMMIT. So what the databases and their agents still know often proves the decision. The advice is commit or
- * abort only then. Otherwise it says what a person must find out.
+ * COMMIT. So what the databases and their agents still know often proves the decision. advise() recommends a
+ * commit or an abort only with such a proof. Otherwise it says what a person must find out.
  */
 #ifndef ASSENT_ADMIN_ADVICE_H
 #define ASSENT_ADMIN_ADVICE_H
@@ -75,13 +75,13 @@ struct advice {
     const char *risk; /* the harm that the opposite decision could do; NULL: none */
 };
 
-/* Returns false if the advice needs evidence. */
+/* Advises from what the ledger knows of the transaction. Returns false if that is not enough. */
 bool advise_by_standing(const struct advice_standing *s, struct advice *out);
 /* Advises on branches whose decision the history has, from the time `at`. A COMMIT lists `n_listed` of them,
  * and omits the others (decision_omits_branch()). */
 void advise_by_history(enum verdict verdict, const char *at, size_t n_listed, size_t n_omitted,
                        struct advice *out);
-/* Returns false if there is no obstacle, so that the agents must be asked. */
+/* Advises to remove an obstacle first. Returns false if there is none, so that the agents must be asked. */
 bool advise_by_obstacles(const struct advice_obstacles *o, struct advice *out);
 /* Applies the first matching rule of the table in advice.c. */
 void advise(const struct advice_case *c, struct advice *out);

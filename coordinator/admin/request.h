@@ -128,8 +128,8 @@ struct admin {
 struct admin_request *admin_request_new(struct admin *a, const struct reply_to *from);
 /* Frees the request without an answer. */
 void admin_request_free(struct admin_request *rq);
-/* Makes a copy of these bytes the request's `state`, for the callbacks that run when the question is gone. May
- * return TX_ENOMEM. */
+/* Makes a copy of these bytes the request's `state`, for the callbacks that run after `rq->question` is freed.
+ * May return TX_ENOMEM. */
 int admin_keep_state(struct admin_request *rq, const void *state, size_t size, struct tx_error *e);
 /* Whether the command changes something, and must be audited. That applies to every command that observers may
  * not use. */

@@ -2,8 +2,7 @@
  * then the agents. advice.h draws the conclusions.
  *
  * The answer's "transaction" gets advice: {action, reason, risk, proven | over}. If the agents were asked, it
- * also gets witnesses: [{resource, agent, trace | unanswered}], which is the public name of their
- * recollections. */
+ * also gets their recollections, as witnesses: [{resource, agent, trace | unanswered}]. */
 #include "coordinator/admin/commands.h"
 #include "coordinator/admin/recollections.h"
 #include "coordinator/leader/recovery/recovery.h"

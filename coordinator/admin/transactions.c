@@ -268,6 +268,11 @@ static void begin_show(void *request, const struct leader_transaction *t)
     cJSON *transaction = transaction_json(t);
 
     cJSON_AddItemToObject(rq->answer, "transaction", transaction);
+    /* Fail if a branch is missing from the list, because end_show() pairs the replies with it by position. */
+    if ((size_t)cJSON_GetArraySize(json_member(transaction, "branches")) != t->n_branches) {
+        err_set(&rq->error, TX_ENOMEM, "out of memory");
+        return;
+    }
     if (t->is_incomplete)
         add_unseen(rq, transaction);
     rq->before_answer = end_show;

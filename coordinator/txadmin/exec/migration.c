@@ -10,12 +10,14 @@
 
 /* Reading a statement */
 
-/* Returns whether the tokens from `t` on are these words. `words` ends with NULL, and "?" matches any token.
- * The words must not reach beyond the piece's head. */
+#define ANY "" /* a word that matches any token */
+
+/* Returns whether the tokens from `t` on are these words. `words` ends with NULL, and must not reach beyond the
+ * piece's head. */
 static bool matches(const struct token *t, const char *const *words)
 {
     for (; *words != NULL; words++, t++) {
-        if (strcmp(*words, "?") != 0 && !token_is(t, *words))
+        if (**words != '\0' && !token_is(t, *words))
             return false;
     }
     return true;
@@ -65,15 +67,15 @@ static bool names_search_path(const struct piece *p, const struct token *setting
 
 static enum migration_path find_path_change_of_set(const struct piece *p)
 {
-    const struct token *setting = find_setting(p->head);
+    const struct token *setting = find_setting(p->head), *after_name = setting + 1;
 
     if (token_is(setting, "SCHEMA"))
         return MIGRATION_PATH_SET;
     if (!names_search_path(p, setting))
         return MIGRATION_PATH_UNUSED;
-    if (MATCHES(setting, "?", "?", "DEFAULT")) /* search_path TO DEFAULT, or with = */
+    if (MATCHES(after_name, "TO", "DEFAULT") || MATCHES(after_name, "=", "DEFAULT"))
         return MIGRATION_PATH_RESET;
-    if (MATCHES(setting, "?", "FROM")) /* search_path FROM CURRENT */
+    if (MATCHES(after_name, "FROM", "CURRENT"))
         return MIGRATION_PATH_UNUSED;
     return MIGRATION_PATH_SET;
 }
@@ -95,7 +97,7 @@ static enum migration_path find_path_change(const struct piece *p)
 
 static bool changes_session(const struct piece *p)
 {
-    if (MATCHES(p->head, "SET", "NAMES") || MATCHES(p->head, "SET", "?", "NAMES"))
+    if (MATCHES(p->head, "SET", "NAMES") || MATCHES(p->head, "SET", ANY, "NAMES"))
         return true;
     if (!TOKEN_IS_ANY(p->head, "SET", "RESET", "SELECT", "DO"))
         return false;
@@ -105,7 +107,7 @@ static bool changes_session(const struct piece *p)
 
 static bool sets_transaction_defaults(const struct piece *p)
 {
-    return MATCHES(p->head, "SET", "?", "CHARACTERISTICS") ||
+    return MATCHES(p->head, "SET", ANY, "CHARACTERISTICS") ||
            (token_is(p->head, "SET") && mentions(p, "default_transaction_isolation"));
 }
 
@@ -117,7 +119,7 @@ static void note_statement(struct migration *m, const struct migration_statement
         m->has_savepoint = true;
     if (m->has_savepoint && s->changes_session)
         m->may_undo_session = true;
-    if (MATCHES(head, "?", "PG_CATALOG", "?", "LO_OPEN")) /* pg_dump's SELECT pg_catalog.lo_open(…) */
+    if (MATCHES(head, "SELECT", "PG_CATALOG", ".", "LO_OPEN")) /* as pg_dump writes it */
         m->has_large_objects = true;
     if (MATCHES(head, "SET", "LOCAL") && m->set_local_line == 0)
         m->set_local_line = head->line;
@@ -160,7 +162,7 @@ static bool is_two_phase_command(const struct token *head)
 static bool changes_timeout(const struct token *head)
 {
     return TOKEN_IS_ANY(head, "SET", "RESET") &&
-           (MATCHES(head, "?", "LOCK_TIMEOUT") || MATCHES(head, "?", "STATEMENT_TIMEOUT"));
+           (MATCHES(head, ANY, "LOCK_TIMEOUT") || MATCHES(head, ANY, "STATEMENT_TIMEOUT"));
 }
 
 static const char *find_refusal(const struct piece *p)

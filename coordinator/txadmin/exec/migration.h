@@ -16,8 +16,8 @@ struct migration {
     unsigned begin_line;    /* a BEGIN that has no COMMIT so far */
     unsigned commit_line;   /* the last COMMIT; no work may follow it */
     unsigned defaults_line; /* a SET of later transactions' modes; no BEGIN may follow it */
-    bool
-        has_large_objects; /* the open BEGIN is pg_dump's around large objects, so work may follow its COMMIT */
+    /* The open BEGIN is pg_dump's around large objects, so work may follow its COMMIT. */
+    bool has_large_objects;
 
     /* A ROLLBACK TO also undoes the settings that were changed since its savepoint. */
     bool has_savepoint;

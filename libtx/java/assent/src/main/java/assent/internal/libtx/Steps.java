@@ -60,7 +60,7 @@ final class Steps {
         this.peers = peers;
     }
 
-    // The transaction's calls. It holds the lock.
+    // Called by LibtxTxn, with the lock held
 
     /** Throws unless an operation may start. */
     void checkIdle() {
@@ -152,7 +152,7 @@ final class Steps {
         peer.complete(txn, reply);
     }
 
-    /** Does nothing in another state, because a step may have ended the operation. */
+    /** Changes the state only if it still is {@code from}, because a step may have ended the operation. */
     private void changeState(State from, State to) {
         if (state == from) {
             state = to;
@@ -176,7 +176,7 @@ final class Steps {
         int waitMs = (int) request[Libtx.WAIT_MS];
         int tickMs = Math.min(waitMs, Ticker.INTERVAL_MS);
         if (awaitsReply()) {
-            sleepUnlocked(() -> park(tickMs)); // The worker with the last reply unparks it.
+            sleepUnlocked(() -> park(tickMs)); // The worker with the last reply wakes the caller.
         } else if (mustPark) {
             watchedFd = fd;
             boolean isWatched = backend.poller().watch(fd);
