@@ -106,6 +106,15 @@ static int lock_customer(struct job *job, struct customer *c, long *balance, str
 
 /* Running a transaction */
 
+/* If a shard is restored from a backup, txadmin lists the transactions that it has lost by these names. */
+static void name_transaction(txn *t, const char *verb, long id)
+{
+    char name[32];
+
+    snprintf(name, sizeof name, "%s %ld", verb, id);
+    txn_set_name(t, name);
+}
+
 static enum answer run(struct job *job, txn_work *work, struct tx_error *e)
 {
     struct txn_report report;
@@ -189,8 +198,10 @@ static int pay(txn *t, void *arg, struct tx_error *e)
     struct customer *low = job->payer.id < job->payee.id ? &job->payer : &job->payee;
     struct customer *high = low == &job->payer ? &job->payee : &job->payer;
     int payment_shard = first_shard(job->ledger, job->payment.id);
-    int rc = enlist_shards(t, job, 1U << low->shard | 1U << high->shard | 1U << payment_shard, e);
+    int rc;
 
+    name_transaction(t, "pay", job->payment.id);
+    rc = enlist_shards(t, job, 1U << low->shard | 1U << high->shard | 1U << payment_shard, e);
     if (rc == TX_OK)
         rc = record_payment(job->conns[payment_shard], &job->payment, e);
     if (rc == TX_OK)
@@ -225,8 +236,10 @@ static int move(txn *t, void *arg, struct tx_error *e)
     int from = job->customer.shard;
     int to = job->destination;
     long balance = 0;
-    int rc = enlist_shards(t, job, 1U << from | 1U << to, e);
+    int rc;
 
+    name_transaction(t, "move", job->customer.id);
+    rc = enlist_shards(t, job, 1U << from | 1U << to, e);
     if (rc == TX_OK)
         rc = lock_customer(job, &job->customer, &balance, e);
     if (rc != TX_OK)

@@ -70,8 +70,7 @@ int run_note_loss(struct txn *t, bool looked_open, struct tx_error *e)
     else if (t->deferred == NULL && t->run->sequel == RUN_RETRY)
         t->run->sequel = RUN_GIVE_UP;
     if (t->deferred != NULL)
-        return err_set(e, TX_EUNREACHABLE,
-                       "%s (a function that uses txn_defer() must supply an open connection)", cause.msg);
+        return err_set(e, TX_EUNREACHABLE, "%s", cause.msg);
     /* The next call of the function may open the connection itself, once it can see the loss. */
     return err_set(e, looked_open ? TX_EUNREACHABLE : TX_EREFUSED,
                    "%s; supply connections with txn_defer(), or if their sessions have no state, set "

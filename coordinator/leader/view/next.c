@@ -272,7 +272,7 @@ static void next_in_doubt(struct view *v)
         txid_format(&v->t.id, id);
         say(v,
             "waits for an operator: its decision, if there was one, is not in the backup; txadmin resolve %s "
-            "decides it from the state of its databases",
+            "decides it if its databases prove the outcome",
             id);
     } else if (left == 0)
         say(v, "its timeout of %llu s is over: it is rolled back at the next scan of an agent",

@@ -199,6 +199,8 @@ TEST(another_instance_follows_a_customer_who_has_moved)
     assert_answer(insist(&instances[0], "move 0 2"), "done", "");
     assert_answer(insist(&instances[1], "pay 1 0 1 5"), "done", "");
     assert_answer(insist(&instances[1], "move 0 2"), "already", "");
+    kit_await_admin(&kit, WORLD_ARGS("history"), 0, "move 0");
+    kit_await_admin(&kit, WORLD_ARGS("history"), 0, "pay 1");
     assert_answer(insist(&instances[0], "move 0 0"), "done", "");
     assert_answer(insist(&instances[1], "pay 1 0 1 5"), "already", "");
     assert_answer(insist(&instances[1], "pay 2 0 1 5"), "done", "");
