@@ -398,7 +398,7 @@ def test_a_stream_must_end(run, banks, monkeypatch):
 
     def slowly():
         yield "a"
-        monkeypatch.setattr(find_joined().expiry, "explain", lambda: "the time is over")
+        monkeypatch.setattr(find_joined().expiry, "is_over", lambda: True)
         yield "b"
 
     assert_refused(run(streaming(iter("ab"), media_type="text/event-stream")), 409, "streamed")

@@ -3,10 +3,11 @@
 import contextlib
 import os
 import pickle
+from collections.abc import Callable
 
 import assent
 import pytest
-from banks import BANK_A, BANK_B, UNCHANGED, admin, balances, move, sql, stopped
+from banks import BANK_A, BANK_B, UNCHANGED, admin, balances, move, sql, stopped, wait_until
 from test_deadlock import ADD, collide
 
 
@@ -130,6 +131,20 @@ def test_an_unknown_outcome_names_every_coordinator():
             t.export("stock")
             outage.enter_context(stopped("COORDINATOR"))
     assert all(f"{address} (" in caught.value.text for address in addresses)
+
+
+@pytest.mark.parametrize("wait", [lambda t: t.lock("free"), lambda t: t.execute("bank_a", "SELECT 1")],
+                         ids=["lock", "statement"])
+def test_a_timeout_blames_silent_coordinators(wait: Callable[[assent.Transaction], object]) -> None:
+    with assent.Client(transaction_timeout_ms=1000, session_timeout_ms=120_000) as own:
+        with own.lock("opens the session", wait_ms=None):
+            pass
+        with stopped("COORDINATOR"), pytest.raises(assent.RolledBack) as caught, own.transaction() as t:
+            with contextlib.suppress(assent.Error):
+                wait(t)
+            wait_until(t._core.gate.make_error)
+    assert caught.match("its timeout is 1000 ms; the coordinators do not answer")
+    assert "shorten" not in str(caught.value) and not caught.value.retryable
 
 
 def test_no_coordinator():

@@ -22,24 +22,26 @@ class Expiry:
 
     def __init__(self, runtime: Runtime, timeout_ms: int) -> None:
         self._runtime = runtime
-        self._timeout_ms = timeout_ms or DEFAULT_TIMEOUT_MS
-        self._expire: Callable[[str], bool] | None = None
+        self.timeout_ms = timeout_ms or DEFAULT_TIMEOUT_MS
+        self._expire: Callable[[], bool] | None = None
         self._cancel: Callable[[], object] | None = None
 
-    def start(self, expire: Callable[[str], bool]) -> None:
+    def start(self, expire: Callable[[], bool]) -> None:
         self._pid, self._start_ms, self._expire = os.getpid(), read_clock_ms(), expire
-        self._set_timer(self._timeout_ms + GRACE_MS)
+        self._set_timer(self.timeout_ms + GRACE_MS)
 
     def read_left_ms(self) -> int:
         """Return the time left, which is the whole timeout before `start()`."""
-        return self._timeout_ms - (read_clock_ms() - self._start_ms if self._start_ms else 0)
+        return self.timeout_ms - (read_clock_ms() - self._start_ms if self._start_ms else 0)
 
-    def explain(self) -> str | None:
-        """Return the message for an expired transaction, or None before the timeout."""
-        if (age_ms := read_clock_ms() - self._start_ms) <= self._timeout_ms:
-            return None
-        return (f"rolled back: the transaction is {age_ms} ms old, and its timeout is {self._timeout_ms} ms; "
-                "shorten it, or raise transaction_timeout_ms")
+    def is_over(self) -> bool:
+        return read_clock_ms() - self._start_ms > self.timeout_ms
+
+    def explain(self, outage: str | None = None) -> str:
+        """Return the message for an expired transaction. `outage` replaces the advice to shorten it."""
+        age_ms = read_clock_ms() - self._start_ms
+        return (f"rolled back: the transaction is {age_ms} ms old, and its timeout is {self.timeout_ms} ms; "
+                f"{outage or 'shorten it, or raise transaction_timeout_ms'}")
 
     async def stop(self) -> None:
         self._expire = None
@@ -56,7 +58,7 @@ class Expiry:
         try:
             self._is_at_work = True  # Set it first, because stop() clears `_expire` before it reads this.
             if (expire := self._expire) and self._pid == os.getpid():
-                if not ((why := self.explain()) and expire(why)):
+                if not (self.is_over() and expire()):
                     self._set_timer(GRACE_MS)
         finally:
             self._is_at_work = False

@@ -240,9 +240,13 @@ class Core(abc.ABC):
         except RuntimeError:  # a thread without an event loop
             return False
 
-    def _expire(self, why: str) -> bool:
+    def _explain_outage(self) -> str | None:
+        """Return libtx's text if the coordinators are to blame for the timeout. Any thread may call it."""
+        return None
+
+    def _expire(self) -> bool:
         """Cut idle connections. Return False if one is busy, so that the timer tries again."""
-        self.gate.shut(why)
+        self.gate.shut(self.expiry.explain(self._explain_outage()))
         if self._is_busy:
             return False
         busy = {sentry.resource for sentry in self.sentries if sentry.running}

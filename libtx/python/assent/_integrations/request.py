@@ -232,7 +232,7 @@ class BodyLimit:
         """Count a piece that is not the last. Refuse the request, and return False, if it is one too many."""
         self._bytes_left -= size_bytes
         self._pieces_left -= 1
-        if min(self._bytes_left, self._pieces_left) >= 0 and not self._request.core.expiry.explain():
+        if min(self._bytes_left, self._pieces_left) >= 0 and not self._request.core.expiry.is_over():
             return True
         self._request.refuse(STREAMED)
         return False

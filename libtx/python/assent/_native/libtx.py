@@ -110,6 +110,7 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "tx_conn_note_warning": (None, c_void_p),
     "tx_conn_take_events": (c_uint, c_void_p),
     "tx_conn_watch_libpq": (c_int, c_void_p, c_void_p, c_char_p, c_int, _ERROR),
+    "tx_explain_timeout": (c_char_p, c_void_p, c_uint),
     "tx_is_temporary": (c_int, c_char_p, c_uint),
     "tx_result_of": (c_int, c_int),
     "tx_set_owner": (None, c_uint64),

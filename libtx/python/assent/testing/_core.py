@@ -342,8 +342,8 @@ class StandInCore(Core):
         for call in self._calls:
             if not call.is_accepted:
                 return call.explain_missing_vote(self._read_id())
-        if why := self.expiry.explain():
-            return RolledBack(why, self._read_id())
+        if self.expiry.is_over():
+            return RolledBack(self.expiry.explain(), self._read_id())
         try:
             for branch in self._branches:
                 await branch.vote()

@@ -97,6 +97,10 @@ class LibtxCore(Core):
     def _set_name(self, name: bytes) -> None:
         self._libtx.txn_set_name(self._pointer, name)  # libtx truncates a long name.
 
+    def _explain_outage(self) -> str | None:
+        text = self._client and self._libtx.tx_explain_timeout(self._client.pointer, self.expiry.timeout_ms)
+        return str(text, "ascii") if text else None
+
     def interrupt(self) -> None:
         if self.is_open:
             self._libtx.txn_interrupt(self._pointer)
