@@ -288,6 +288,13 @@ static napi_value client_interrupt_lock(const struct call *c)
     return NULL;
 }
 
+static napi_value client_explain_timeout(const struct call *c)
+{
+    const char *text = tx_explain_timeout(call_object(c, 0)->pointer, (unsigned)call_number(c, 1));
+
+    return text != NULL ? addon_make_text(c->env, text) : NULL;
+}
+
 static napi_value client_read_token(const struct call *c)
 {
     napi_value token = NULL;
@@ -315,6 +322,7 @@ const struct function client_functions[] = {
     {"checkLock", client_check_lock},
     {"releaseLock", client_release_lock},
     {"interruptLock", client_interrupt_lock},
+    {"explainTimeout", client_explain_timeout},
     {"readToken", client_read_token},
     {"setOwner", client_set_owner},
     {"resultOf", client_result_of},

@@ -1,6 +1,7 @@
 // Time limits, silent databases, and connections that must leave their pools.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { Client as TestingClient } from 'assent/testing';
 import { outside } from 'assent';
@@ -74,6 +75,23 @@ test('mysql2: an abort stops a wait for a row after resetOnRelease', async () =>
     await until(async () => (await countWaiters()) === 0);
   });
 });
+
+for (const [name, wait] of Object.entries({ lock: t => t.lock('free'), statement: t => t.execute('bank_a', 'SELECT 1') })) {
+  test(`the time limit blames silent coordinators after a ${name}`, async () => {
+    const client = makeClient({ transactionTimeoutMs: 1000, sessionTimeoutMs: 120_000 }), pid = Number(process.env.STAGE_COORDINATOR_PID);
+    await (await client.lock('opens the session')).release();
+    process.kill(pid, 'SIGSTOP');
+    try {
+      await until(() => readFileSync(`/proc/${pid}/status`, 'utf8').includes('(stopped)'));
+      const error = await client.transaction(t => wait(t).catch(() => makeGate().opened)).catch(error => error);
+      assert.match(String(error), /^RolledBackError.*more than 1000 ms.*the coordinators do not answer/);
+      assert.doesNotMatch(String(error), /shorten/i);
+      assert.equal(error.retryable, false);
+    } finally {
+      process.kill(pid, 'SIGCONT');
+    }
+  });
+}
 
 test("mysql2: libtx's columns keep their names, because the driver compiles a parser for each new one", async () => {
   const client = makeClient(), pool = bankM.makePool({}, 1), names = new Set();

@@ -30,6 +30,8 @@ export type EndSpan = (error?: unknown) => void;
 export interface Backend {
   /** The age at which a transaction rolls back. */
   readonly timeoutMs: number;
+  /** Only libtx has this. Returns a text if the coordinators are to blame for a timeout. Call it only while a transaction is open. */
+  explainTimeout?(): string | undefined;
   /** Creates a transaction. The caller then calls `begin()`, and always `free()`. */
   makeTransaction(request?: JoinRequest): BackendTransaction;
   /**

@@ -506,12 +506,14 @@ export class Transaction {
 
   async #expire(): Promise<never> {
     this.#isExpired = true;
+    // Ask before the wait below, because the transaction may end and its client may close meanwhile.
+    const advice = this.#client.explainTimeout?.() ?? 'shorten it, or raise transactionTimeoutMs';
     const retryable = this.#keeper.expire();
     // Give the running call time to fail first: a wait for a lock ends now too, and its error says more.
     await Promise.race([this.#operation?.catch(() => {}), sleep(PATIENCE_MS, undefined, { ref: false })]);
     await nextTurn();
     throw this.#label(Object.assign(new RolledBackError(
-      `rolled back, because the function has taken more than ${this.#client.timeoutMs} ms. Shorten it, or raise transactionTimeoutMs`), { retryable }));
+      `rolled back, because the function has taken more than ${this.#client.timeoutMs} ms; ${advice}`), { retryable }));
   }
 
   /** Ends a service's run, and lets its vote tell the caller about work that no rollback undoes. */

@@ -37,6 +37,7 @@ interface Addon {
   newClient(options: Record<string, string | number>): Client;
   closeClient(done: Done<unknown>, client: Client): void;
   lookUpOutcome(done: Done<number>, client: Client, id: string): void;
+  explainTimeout(client: Client, timeoutMs: number): string | undefined;
   acquireLock(done: Done<Lock>, client: Client, name: string, mode: number, waitMs: number, owner: number): void;
   interruptLock(client: Client, owner: number): void;
   readToken(lock: Lock): bigint;

@@ -72,6 +72,10 @@ export class LibtxBackend implements Backend {
     forgottenClients.register(this, this.client, this);
   }
 
+  explainTimeout(): string | undefined {
+    return addon.explainTimeout(this.client, this.timeoutMs);
+  }
+
   makeTransaction(request?: JoinRequest): BackendTransaction {
     return new LibtxTransaction(this, request);
   }
