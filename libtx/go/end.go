@@ -1,6 +1,7 @@
 package assent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,9 +21,12 @@ type ending struct {
 
 // watchLimits rolls back as soon as the context ends or the time is up, whatever the function is waiting for.
 func (t *Tx) watchLimits() (stop func()) {
-	abort := func(reason error) {
+	abort := func(explain func() error) {
 		t.endOnce.Do(func() {
-			if _ = t.gate.Stop(reason); errors.Is(reason, errTooOld) {
+			reason := explain()
+			_ = t.gate.Stop(reason)
+			if cause, isTooOld := errors.AsType[tooOldError](reason); isTooOld {
+				t.tooOldCause = cause
 				close(t.tooOld)
 			}
 			t.keepTrace() // Keep the trace for a span, because the function may still ask for the commit.
@@ -30,7 +34,7 @@ func (t *Tx) watchLimits() (stop func()) {
 		})
 	}
 	t.deadline, t.tooOld = time.Now().Add(t.client.timeout), make(chan struct{})
-	timer := time.AfterFunc(t.client.timeout, func() { abort(t.explainAge()) })
+	timer := time.AfterFunc(t.client.timeout, func() { abort(t.explainAge) })
 	if t.ctx.Done() == nil {
 		return func() { timer.Stop() }
 	}
@@ -38,17 +42,25 @@ func (t *Tx) watchLimits() (stop func()) {
 	go func() {
 		select {
 		case <-t.ctx.Done():
-			abort(t.ctx.Err())
+			abort(t.ctx.Err)
 		case <-stopped:
 		}
 	}()
 	return func() { timer.Stop(); close(stopped) }
 }
 
-var errTooOld = errors.New("the transaction has reached Options.TransactionTimeout; shorten it, or raise that limit")
+// A tooOldError is the cause of each error that the transaction's timeout leads to.
+type tooOldError struct{ advice string }
 
+func (e tooOldError) Error() string {
+	return "the transaction has reached Options.TransactionTimeout; " + e.advice
+}
+
+// explainAge must run in endOnce, because the backend may be closed after the transaction's end.
 func (t *Tx) explainAge() error {
-	return &Error{Code: ErrRolledBack, Message: fmt.Sprintf("rolled back after %v", t.client.timeout), Err: errTooOld}
+	advice := cmp.Or(t.client.backend.ExplainTimeout(t.client.timeout), "shorten it, or raise that limit")
+	return &Error{Code: ErrRolledBack, Message: fmt.Sprintf("rolled back after %v", t.client.timeout),
+		Err: tooOldError{advice}}
 }
 
 // finish takes the connections from the program, and commits, votes or rolls back. It runs in endOnce.
@@ -236,11 +248,12 @@ func (t *Tx) explainEnd(workErr error) error {
 func (t *Tx) explainHalt(halt *Error, workErr, chosen error) error {
 	result := *halt
 	result.TransactionID = t.ID()
+	_, isTooOld := halt.Err.(tooOldError)
 	var own *Error
 	switch {
 	case workErr == nil, workErr == error(halt), errors.Is(halt, workErr):
 		return &result
-	case rules.MayBeCommitted(halt), errors.As(chosen, &own) && own.Retryable && halt.Err != errTooOld:
+	case rules.MayBeCommitted(halt), errors.As(chosen, &own) && own.Retryable && !isTooOld:
 		return rules.WithCause(&result, workErr)
 	}
 	return chosen

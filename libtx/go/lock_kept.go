@@ -45,7 +45,7 @@ func (t *Tx) keepLock(ctx context.Context, c *Client, request seam.LockRequest) 
 	}()
 	lock, err := t.awaitKeptLock(wait, c, request)
 	if err != nil && wait.Err() != nil && ctx.Err() == nil {
-		return nil, errTaken(request.Name, errTooOld)
+		return nil, errTaken(request.Name, t.tooOldCause)
 	}
 	return lock, err
 }

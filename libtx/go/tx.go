@@ -47,6 +47,7 @@ type Tx struct {
 	branches      []*branch  // changes only while the locks of both turnstiles are held
 	deadline      time.Time
 	tooOld        chan struct{} // closed at the deadline
+	tooOldCause   error         // set before tooOld is closed
 	endOnce       sync.Once
 	ending        ending
 
@@ -214,9 +215,11 @@ func (t *Tx) Lock(ctx context.Context, name string, options ...LockOption) error
 		if err := t.takeOverKeptLock(ctx, request); err != nil {
 			return err
 		}
-		err = t.txn.Lock(ctx, request)
-		if err != nil && !errors.Is(err, ErrLocked) && errors.Is(t.gate.CheckHalt(), errTooOld) {
-			return errTaken(name, errTooOld)
+		if err = t.txn.Lock(ctx, request); err == nil || errors.Is(err, ErrLocked) {
+			return err
+		}
+		if cause, isTooOld := errors.AsType[tooOldError](t.gate.CheckHalt()); isTooOld {
+			return errTaken(name, cause)
 		}
 		return err
 	})

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"sync"
+	"time"
 
 	"assent"
 	"assent/internal/seam"
@@ -46,6 +47,8 @@ func (backend) Outcome(id string) (int, error) {
 	}
 	return int(outcome.(assent.Outcome)), nil
 }
+
+func (backend) ExplainTimeout(time.Duration) string { return "" }
 
 func (backend) Close() {}
 

@@ -152,6 +152,10 @@ func (c *client) Outcome(id string) (int, error) {
 	return 1 + int(outcome), nil // An assent.Outcome counts from 1.
 }
 
+func (c *client) ExplainTimeout(timeout time.Duration) string {
+	return C.GoString(C.tx_explain_timeout(c.handle, C.unsigned(seam.ToMilliseconds(timeout))))
+}
+
 func lockMode(request seam.LockRequest) C.enum_tx_lock_mode {
 	if request.IsShared {
 		return C.TX_LOCK_SHARED

@@ -290,6 +290,9 @@ type Backend interface {
 	// Outcome returns an assent.Outcome.
 	Outcome(id string) (int, error)
 
+	// ExplainTimeout is tx_explain_timeout(). "" stands for NULL.
+	ExplainTimeout(timeout time.Duration) string
+
 	// Close is called once, after every transaction has ended and every lock is released.
 	Close()
 }

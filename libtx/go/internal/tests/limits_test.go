@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -52,6 +53,34 @@ func TestTimeoutFreesRowsAtOnce(t *testing.T) {
 			equal(t, strings.Contains(err.Error(), "Options.TransactionTimeout"), true)
 		}
 	})
+}
+
+func TestTimeoutBlamesSilentCoordinators(t *testing.T) {
+	// Accept libtx's own error too, because its wait for an agent's address can end just before Go's timer fires.
+	blame := regexp.MustCompile("the coordinators do not answer|no coordinator answered")
+	for name, wait := range map[string]func(context.Context, *assent.Client) error{
+		"lock": func(ctx context.Context, _ *assent.Client) error {
+			return assent.FromContext(ctx).Lock(ctx, "free")
+		},
+		"kept lock": func(ctx context.Context, client *assent.Client) error {
+			return second(client.Lock(ctx, "free"))
+		},
+		"statement": func(ctx context.Context, _ *assent.Client) error {
+			return second(assent.FromContext(ctx).Exec(ctx, "bank_a", "SELECT 1"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			client := must(assent.NewClient(assent.Options{ConnectTimeout: patience, SessionTimeout: patience,
+				TransactionTimeout: time.Second}))
+			defer client.Close()
+			is(t, must(client.Lock(ctx, "opens the session")).Release(), nil)
+			defer pause(t, "COORDINATOR")()
+			err := as[*assent.Error](t, client.Do(ctx, func(ctx context.Context) error { return wait(ctx, client) }))
+			if text := err.Error(); !blame.MatchString(text) || strings.Contains(text, "shorten") {
+				t.Errorf("got the error %v, want one that blames only the coordinators", err)
+			}
+		})
+	}
 }
 
 func TestEndedContextDoesNotWaitForSilentDatabase(t *testing.T) {
