@@ -66,6 +66,11 @@ static jint client_outcome(JAVA_STATIC, jlong client, jbyteArray id)
     return (jint)outcome;
 }
 
+static jstring client_explain_timeout(JAVA_STATIC, jlong client, jint timeout_ms)
+{
+    return new_ascii(env, tx_explain_timeout(to_pointer(client), (unsigned)timeout_ms));
+}
+
 /* Locks */
 
 static jlong lock_acquire(JAVA_STATIC, jlong client, jlong owner, jbyteArray name, jboolean is_shared,
@@ -178,6 +183,7 @@ const JNINativeMethod client_methods[] = {
     JAVA_METHOD("clientClose", "(J)V", client_close),
     JAVA_METHOD("clientStats", "(J)[J", client_stats),
     JAVA_METHOD("clientOutcome", "(J[B)I", client_outcome),
+    JAVA_METHOD("clientExplainTimeout", "(JI)" JAVA_STRING, client_explain_timeout),
     JAVA_METHOD("lockAcquire", "(JJ[BZI)J", lock_acquire),
     JAVA_METHOD("lockInterrupt", "(JJ)V", lock_interrupt),
     JAVA_METHOD("lockToken", "(J)J", lock_token),

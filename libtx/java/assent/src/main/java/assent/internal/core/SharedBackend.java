@@ -4,6 +4,8 @@ import assent.AssentException.Code;
 import assent.Stats;
 import assent.internal.backend.Backend;
 import assent.internal.backend.Errors;
+import java.time.Duration;
+import java.util.Optional;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Function;
@@ -34,11 +36,21 @@ public final class SharedBackend {
 
     /** Returns the counters, also after the close, because a metrics registry may outlive the client. */
     public Stats stats() {
+        return tryUse(Backend::stats).orElseGet(() -> lastStats);
+    }
+
+    /** Returns a text if the coordinators are to blame for a timeout. It also works while the client is closing. */
+    Optional<String> explainTimeout(Duration timeout) {
+        return tryUse(open -> open.explainTimeout(timeout).orElse(null));
+    }
+
+    /** Runs one call, unless the last user has closed the backend. */
+    private <T> Optional<T> tryUse(Function<Backend, T> call) {
         if (!tryAcquire()) {
-            return lastStats;
+            return Optional.empty();
         }
         try {
-            return backend.stats();
+            return Optional.ofNullable(call.apply(backend));
         } finally {
             release();
         }

@@ -19,6 +19,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** A timeout ends the transaction without the help of its thread. */
 class TimeoutTest {
@@ -82,6 +83,26 @@ class TimeoutTest {
             Stage.eventually("the timeout shows", () -> t.manager.getStatus() == STATUS_MARKED_ROLLBACK);
             t.assertCannotCommit();
             held.check();
+        }
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {true, false})
+    void blamesSilentCoordinators(boolean waitsForLock) throws Exception {
+        Options.Builder options = Options.builder().transactionTimeout(Duration.ofSeconds(1))
+                .sessionTimeout(Stage.PATIENCE);
+        try (Transfers t = new Transfers(Driver.PGJDBC, options)) {
+            t.assent.lock("opens the session").close();
+            try (Stage.Pause _ = Stage.pauseCoordinator()) {
+                t.manager.begin();
+                assertThatThrownBy(waitsForLock
+                        ? () -> t.assent.transaction().lock("free")
+                        : () -> t.assent.transaction().execute(Stage.B.resource(), "SELECT 1"))
+                        .isInstanceOf(AssentException.class).hasMessageNotContaining("shorten");
+                Stage.eventually("the timeout shows", () -> t.manager.getStatus() == STATUS_MARKED_ROLLBACK);
+                assertThat(t.assertCannotCommit()).hasMessageContaining("the coordinators do not answer")
+                        .hasMessageNotContaining("shorten");
+            }
         }
     }
 
