@@ -1,4 +1,4 @@
-"""Grows a single node by hand, with the manual's "Prepare a node", in each host's own directory and without systemd."""
+"""Grows a single node with the manual's "Prepare a node", in each host's own directory and without systemd."""
 import re
 from pathlib import Path
 
@@ -18,7 +18,8 @@ STAND_INS = """
     }
 """
 OPEN_NODE = """
-sudo sed -i -E '/^(listen|advertise|peer_listen|coordinators) *=/d' /etc/assent/txcoordd.conf /etc/assent/txagentd.conf
+sudo sed -i -E '/^(listen|advertise|peer_listen|coordinators) *=/d' \
+    /etc/assent/txcoordd.conf /etc/assent/txagentd.conf
 sudo tee -a /etc/assent/txcoordd.conf <<EOF
 listen = tcp://*:7401
 advertise = tcp://10.0.0.1:7401

@@ -10,7 +10,7 @@ from commands import run
 
 
 def read_blocks(path, heading_marks):
-    """Return a page's shell blocks by heading and number. The pattern `heading_marks` says which headings count."""
+    """Return a page's shell blocks by heading and number. The pattern `heading_marks` selects the headings."""
     pattern = rf"^{heading_marks} ([^\n]+)|^ *```sh\n(.*?)^ *```$"
     blocks, heading, number = {}, "", 0
     for match in re.finditer(pattern, pathlib.Path(path).read_text(), re.MULTILINE | re.DOTALL):
