@@ -50,17 +50,18 @@ func (t *Tx) watchLimits() (stop func()) {
 }
 
 // A tooOldError is the cause of each error that the transaction's timeout leads to.
-type tooOldError struct{ advice string }
+type tooOldError struct {
+	outage string // blames the coordinators; "" if they have been answering
+}
 
 func (e tooOldError) Error() string {
-	return "the transaction has reached Options.TransactionTimeout; " + e.advice
+	return "the transaction has reached Options.TransactionTimeout; " + cmp.Or(e.outage, "shorten it, or raise that limit")
 }
 
 // explainAge must run in endOnce, because the backend may be closed after the transaction's end.
 func (t *Tx) explainAge() error {
-	advice := cmp.Or(t.client.backend.ExplainTimeout(t.client.timeout), "shorten it, or raise that limit")
 	return &Error{Code: ErrRolledBack, Message: fmt.Sprintf("rolled back after %v", t.client.timeout),
-		Err: tooOldError{advice}}
+		Err: tooOldError{t.client.backend.ExplainTimeout(t.client.timeout)}}
 }
 
 // finish takes the connections from the program, and commits, votes or rolls back. It runs in endOnce.

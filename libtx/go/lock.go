@@ -90,7 +90,11 @@ func (c *Client) takeLock(ctx context.Context, request seam.LockRequest) (*Lock,
 }
 
 func errTaken(name string, cause error) error {
-	return &Error{Code: ErrLocked, Message: fmt.Sprintf("lock %q is taken", name), Retryable: true, Err: cause}
+	state := "is taken"
+	if tooOld, _ := cause.(tooOldError); tooOld.outage != "" {
+		state = "was not granted"
+	}
+	return &Error{Code: ErrLocked, Message: fmt.Sprintf("lock %q %s", name, state), Retryable: true, Err: cause}
 }
 
 // Token returns the fencing token. It is greater than that of every earlier owner.

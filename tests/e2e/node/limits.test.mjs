@@ -93,6 +93,18 @@ for (const [name, wait] of Object.entries({ lock: t => t.lock('free'), statement
   });
 }
 
+test('a lasting lock that times out blames silent coordinators', async () => {
+  const client = makeClient({ transactionTimeoutMs: 1000, sessionTimeoutMs: 120_000 }), pid = Number(process.env.STAGE_COORDINATOR_PID);
+  await (await client.lock('opens the session')).release();
+  process.kill(pid, 'SIGSTOP');
+  try {
+    await until(() => readFileSync(`/proc/${pid}/status`, 'utf8').includes('(stopped)'));
+    await assert.rejects(client.transaction(() => client.lock('free')), /the coordinators do not answer/);
+  } finally {
+    process.kill(pid, 'SIGCONT');
+  }
+});
+
 test("mysql2: libtx's columns keep their names, because the driver compiles a parser for each new one", async () => {
   const client = makeClient(), pool = bankM.makePool({}, 1), names = new Set();
   const [[raw]] = await Promise.all([once(pool, 'acquire'), deposit(client, bankM, pool)]), query = raw.query.bind(raw);

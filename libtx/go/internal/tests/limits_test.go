@@ -76,7 +76,8 @@ func TestTimeoutBlamesSilentCoordinators(t *testing.T) {
 			is(t, must(client.Lock(ctx, "opens the session")).Release(), nil)
 			defer pause(t, "COORDINATOR")()
 			err := as[*assent.Error](t, client.Do(ctx, func(ctx context.Context) error { return wait(ctx, client) }))
-			if text := err.Error(); !blame.MatchString(text) || strings.Contains(text, "shorten") {
+			if text := err.Error(); !blame.MatchString(text) || strings.Contains(text, "shorten") ||
+				strings.Contains(text, "is taken") {
 				t.Errorf("got the error %v, want one that blames only the coordinators", err)
 			}
 		})

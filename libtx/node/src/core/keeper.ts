@@ -57,12 +57,15 @@ export class Keeper {
     return !!this.#ownCounts.get(name);
   }
 
-  /** Ends the waits, because two transactions may be waiting for each other. Returns whether a retry can help. */
-  expire(): boolean {
+  /**
+   * Ends the waits, because two transactions may be waiting for each other. Returns whether a retry can help.
+   * `outage` is the text that blames the coordinators, if they are silent.
+   */
+  expire(outage: string | undefined): boolean {
     for (const [wait, name] of this.waits) {
       wait.abort(this.isOwn(name)
         ? new UsageError(`lock "${name}": t.lock() has held it until the transaction's timeout. Use t.lock() or client.lock() in both places`)
-        : new LockedError(`lock "${name}": somebody else has held it until the transaction's timeout`));
+        : new LockedError(`lock "${name}": ${outage ?? "somebody else has held it until the transaction's timeout"}`));
     }
     return this.waits.size > 0 && ![...this.waits.values()].some(name => this.isOwn(name));
   }

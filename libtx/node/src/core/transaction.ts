@@ -507,8 +507,9 @@ export class Transaction {
   async #expire(): Promise<never> {
     this.#isExpired = true;
     // Ask before the wait below, because the transaction may end and its client may close meanwhile.
-    const advice = this.#client.explainTimeout?.() ?? 'shorten it, or raise transactionTimeoutMs';
-    const retryable = this.#keeper.expire();
+    const outage = this.#client.explainTimeout?.();
+    const advice = outage ?? 'shorten it, or raise transactionTimeoutMs';
+    const retryable = this.#keeper.expire(outage);
     // Give the running call time to fail first: a wait for a lock ends now too, and its error says more.
     await Promise.race([this.#operation?.catch(() => {}), sleep(PATIENCE_MS, undefined, { ref: false })]);
     await nextTurn();
