@@ -34,7 +34,7 @@ static const struct rm_remedy redis_remedies[] = {
     {"too many clients", "raise maxclients with CONFIG SET, or end idle clients with CLIENT KILL"},
     {"ssl-key: ", "correct the file's mode on the agent's machine; the agent keeps trying"},
     {"ACL", "run txadmin setup --regrant for this resource, or give the user the ACL rules in "
-            "docs/operations/redis.md"},
+            "docs/operations/redis.md#the-agents-user"},
     {"password", "put the user's password into the agent's password_file. If the server has restarted, check "
                  "that it still has the user: ACL SETUSER lasts only with ACL SAVE or CONFIG REWRITE"},
     {"refuses db=", "correct the database's number (txadmin resource alter)"},

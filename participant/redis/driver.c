@@ -61,7 +61,7 @@ static void redis_close(struct rm *handle, void (*closed)(void *arg), void *arg)
 
 const struct rm_ops rm_redis_ops = {
     .kind = "redis",
-    .by_hand = "docs/operations/redis.md",
+    .by_hand = "docs/operations/redis.md#finish-a-branch-by-hand",
     .check_settings = redis_try_settings,
     .open = redis_open,
     .close = redis_close,

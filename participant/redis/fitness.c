@@ -39,7 +39,7 @@ const char *redis_find_remedy(const char *error)
 {
     if (redis_error_is(error, "NOPERM") || strstr(error, "ACL") != NULL ||
         strstr(error, "The user executing") != NULL)
-        return ". Give the user the ACL rules in docs/operations/redis.md";
+        return ". Give the user the ACL rules in docs/operations/redis.md#the-agents-user";
     if (redis_error_is(error, "NOREPLICAS"))
         return " Start a replica, or lower min-replicas-to-write";
     if (strstr(error, "DB index") != NULL)

@@ -206,7 +206,8 @@ static void print_left(const struct finishing *f, const cJSON *answer)
                 "An unconfirmed decision counts only if that node was running and connected until the group "
                 "failed.\n");
     fprintf(f->out,
-            "Decide each \"look\" with txadmin resolve ID commit or abort, as operations/recover.md in "
+            "Decide each \"look\" with txadmin resolve ID commit or abort, as\n\"Decide the remaining "
+            "transactions\" in operations/recover.md in "
             "the manual says.\nDon't restart an agent before that, because it would forget the lost "
             "group's orders. Then repeat this command%s.\n",
             f->has_named_lost ? " without --lost" : "");

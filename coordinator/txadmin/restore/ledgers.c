@@ -39,7 +39,8 @@ static int decode(struct candidate *c, const char *bytes, size_t n, struct tx_er
         return e->code;
     if (c->backup.point != NULL)
         return err_set(e, TX_EREFUSED,
-                       "%s is the ledger of a restore point. See operations/restore-points.md in the manual",
+                       "%s is the ledger of a restore point. See \"Restore to a point\" in "
+                       "operations/restore-points.md in the manual",
                        c->origin);
     c->ledger = ledger_new(c->backup.group);
     if (c->ledger == NULL)

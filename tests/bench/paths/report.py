@@ -174,7 +174,7 @@ class Report:
         workload, baseline = cell.path.group.split(" : ")
         text = (f"**The worst case is {workload[0].lower()}{workload[1:]} ({cell.path.rows[variant]}), with a "
                 f"ratio of {cell.format_ratio(variant)}** to {baseline}, "
-                f"{'saturated' if key[0] == SATURATED.name else 'at a distance'}.")
+                + ("saturated." if key[0] == SATURATED.name else "with a data centre's delays."))
         if "selects" in cell.path.rows:
             text += (" With [`read_only_selects`](docs/operations/mysql-and-mariadb.md#cheaper-reads), "
                      f"it is {cell.format_ratio('selects')}.")
