@@ -11,6 +11,8 @@ import textwrap
 from collections.abc import Iterator
 from pathlib import Path
 
+from output import write_files
+
 # Each header has its own page, except these.
 ON_MAIN_PAGE = ["libtx_pg", "libtx_mariadb"]
 PAGES = {path.stem: [path.stem] for path in sorted(Path("libtx").glob("libtx*.h"))
@@ -161,20 +163,5 @@ def render_page(page: str) -> Iterator[str]:
     yield from render_paragraph(", ".join(f"{other}(3)" for other in PAGES if other != page))
 
 
-def main() -> int:
-    status = 0
-    for page in PAGES:
-        path = Path(f"docs/reference/{page}.md")
-        text = "\n\n".join(render_page(page)) + "\n"
-        if path.exists() and path.read_text("utf-8") == text:
-            continue
-        if "--check" in sys.argv[1:]:
-            print(f"{path} differs from its header: change only the header, and run make generate")
-            status = 1
-        else:
-            path.write_text(text, "utf-8")
-    return status
-
-
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(write_files({f"docs/reference/{page}.md": "\n\n".join(render_page(page)) + "\n" for page in PAGES}))
