@@ -137,4 +137,5 @@ FILES = {
 
 
 if __name__ == "__main__":
-    sys.exit(write_files({name: "".join(f"{line}\n" for line in write()) for name, write in FILES.items()}))
+    sys.exit(write_files({name: "".join(f"{line}\n" for line in write())
+                          for name, write in FILES.items()}))

@@ -164,4 +164,5 @@ def render_page(page: str) -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    sys.exit(write_files({f"docs/reference/{page}.md": "\n\n".join(render_page(page)) + "\n" for page in PAGES}))
+    sys.exit(write_files({f"docs/reference/{page}.md": "\n\n".join(render_page(page)) + "\n"
+                          for page in PAGES}))
