@@ -328,8 +328,8 @@ struct txn_report {
  * - The library waits for a server to accept a request to cancel, if the statement belongs to a deadlock's
  *   victim, or if `work` has returned while it was running. For PostgreSQL, set tcp_user_timeout to limit that.
  *
- * `work` can have its own failure count as temporary, for example if its pool is empty: it sets error->code to
- * TX_EBUSY, and returns that code. */
+ * To report a temporary failure of its own, such as an empty pool, `work` sets error->code to TX_EBUSY and
+ * returns that code. */
 TX_API TX_MUST_USE int txn_run_within(tx_client *client, txn_work *work, void *arg, unsigned attempts,
                                       unsigned limit_ms, struct txn_report *report, size_t size,
                                       struct tx_error *error);
@@ -679,9 +679,9 @@ enum tx_outcome {
     TX_OUTCOME_COMMITTED, /* It is decided, and commits. */
     TX_OUTCOME_ABORTED,   /* It is decided, and rolls back. */
     TX_OUTCOME_PENDING,   /* It can still commit or roll back, so ask again later. */
-    /* The group has no record, which does not mean that the transaction is aborted. The transaction is finished
-     * and acknowledged, or older than the retention time. Or it never had a record, because it was read-only or
-     * its own client rolled it back. */
+    /* The group has no record, so the transaction may have committed or rolled back. The group drops a record
+     * when the client has acknowledged the outcome, or after the retention time. It never has a record of a
+     * transaction that only read, or that its own client rolled back. */
     TX_OUTCOME_FORGOTTEN,
 };
 

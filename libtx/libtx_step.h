@@ -156,8 +156,8 @@ enum txn_enlist_flag {
 /* Makes `conn` the transaction's branch on `resource`, and starts to begin it. `flags` is a sum of enum
  * txn_enlist_flag, and may be 0. The call may directly follow txn_start() or another txn_enlist(). One run of
  * steps then begins all these branches at the same time. After TX_DONE the caller executes its statements on
- * the connection, and leaves COMMIT and ROLLBACK to the library. If the application has ended the branch and
- * begun another transaction there, a rollback ends that one too.
+ * the connection, and leaves COMMIT and ROLLBACK to the library. If the application ends the branch by itself
+ * and begins another transaction on the connection, the library's rollback also undoes that transaction.
  *
  * A PostgreSQL branch holds an ACCESS SHARE lock on the catalog pg_transform, by which the library recognizes
  * it after RESET ALL. If PUBLIC may not read that catalog or execute query_to_xml(), RESET ALL inside a branch

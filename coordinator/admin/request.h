@@ -191,8 +191,8 @@ int admin_ask_agent(struct admin_request *rq, const struct leader_inspection *q,
 /* Appends a reply with this problem, and asks nobody. May return TX_ENOMEM. */
 int admin_skip_agent(struct admin_request *rq, const struct leader_inspection *q, const char *problem,
                      struct tx_error *e);
-/* Adds the agent's answer to `object` under `name`, or else the problem under "unanswered". `object` borrows
- * the answer, so it must not outlive the request. */
+/* Adds the agent's answer to `object` under `name`. If there is no answer, adds the reason under
+ * "unanswered". `object` borrows the answer, so it must not outlive the request. */
 void admin_add_reply(cJSON *object, const char *name, const struct agent_reply *reply);
 
 /* Changes and their audit */

@@ -51,7 +51,8 @@ static bool ask_resource(void *arg, const struct leader_resource *r)
 {
     struct survey *s = arg;
 
-    if (s->rc != TX_OK || s->n_asked > SURVEY_LIMIT) /* the walk goes on with undeclared resources */
+    /* Check for the end here too, because the walk lists undeclared resources even after a result of false. */
+    if (s->rc != TX_OK || s->n_asked > SURVEY_LIMIT)
         return false;
     /* Skip a resource that is unregistered and has no permitted agent, because it cannot have any branches. */
     if (!r->listed && r->agent == NULL)

@@ -132,7 +132,8 @@ static enum answer run(struct job *job, txn_work *work, struct tx_error *e)
         return ANSWER_REFUSED;
     if (report.cause.is_temporary)
         return ANSWER_RETRY;
-    return ANSWER_BROKEN; /* such as a missing table; report.cause has the shard and the SQLSTATE */
+    /* The error is permanent, as for a missing table. report.cause has the shard and the SQLSTATE. */
+    return ANSWER_BROKEN;
 }
 
 /* Opening an account */

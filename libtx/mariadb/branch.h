@@ -14,8 +14,8 @@
  *   statement is a write, SQL_STORE_WRITES precedes it.
  * - Plain SELECTs (plain_select.h) can skip the counters, because they write only through a stored function.
  *   The vote then proves that the server has no function, unless the option read_only_selects is on. The first
- *   statement that is not plain gets SQL_STORE_WRITES. A connection's first proof runs in a branch that has
- * read the counters at its begin, so a failure of that proof changes no result.
+ *   statement that is not plain gets SQL_STORE_WRITES. A connection's first proof runs in a branch that
+ *   has read the counters at its begin, so a failure of that proof changes no result.
  * - A branch that has begun READ ONLY needs no counters. It is still an XA branch, because the server then
  *   refuses COMMIT, implicit commits, and all statements of a deadlock's victim. After any of these,
  *   an ordinary transaction would lose its locks and go on to commit writes.

@@ -1,7 +1,7 @@
-/* deadlock: detects deadlocks across databases (docs/guide/transactions.md). While clients report old
- * transactions with several branches or services, or waits for named locks, it asks the agents in repeated
- * rounds who waits for whom. It writes nothing to the log: the victim's client rolls back
- * (libtx/client/session/open_txns.h). */
+/* deadlock: detects deadlocks across databases (docs/guide/transactions.md). Clients report their old
+ * transactions that have several branches, call services, or wait for named locks. While there are any, the
+ * leader keeps asking the agents who waits for whom. It writes nothing to the log: the victim's client rolls
+ * back (libtx/client/session/open_txns.h). */
 #ifndef ASSENT_LEADER_DEADLOCK_DEADLOCK_H
 #define ASSENT_LEADER_DEADLOCK_DEADLOCK_H
 

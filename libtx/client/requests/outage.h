@@ -3,8 +3,8 @@
  * Only heartbeats and attempts to open a session count, because a healthy leader may delay any other answer.
  * Each adds the time that it has waited, so idle time adds nothing. Any answer of a leader resets the count.
  *
- * A short timeout can pass before any heartbeat has. So to explain one, it also measures the silence since the
- * first request that a healthy leader would have answered at once.
+ * A transaction's timeout can be shorter than the pause between heartbeats. To explain such a timeout, this
+ * also records when the client first sent a request that a healthy leader would have answered at once.
  */
 #ifndef ASSENT_LIBTX_CLIENT_OUTAGE_H
 #define ASSENT_LIBTX_CLIENT_OUTAGE_H
