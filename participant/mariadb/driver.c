@@ -97,7 +97,8 @@ static void rm_mariadb_close(struct rm *rm, void (*closed)(void *arg), void *arg
 
 #define SHARED_OPS                                                                                             \
     .close = rm_mariadb_close, .resume = rm_pool_resume, .reconnect = rm_pool_reconnect,                       \
-    .begin = rm_mariadb_branch_begin, .exec = rm_mariadb_branch_exec, .prepare = rm_mariadb_branch_prepare,    \
+    .begin = rm_mariadb_branch_begin, .exec = rm_mariadb_branch_exec,                                          \
+    .keep_locks = rm_mariadb_branch_keep_locks, .prepare = rm_mariadb_branch_prepare,                          \
     .get_evidence = rm_mariadb_branch_get_evidence, .one_phase = rm_mariadb_branch_one_phase,                  \
     .abandon = rm_mariadb_branch_abandon, .end = rm_mariadb_branch_end,                                        \
     .find_prepared = rm_mariadb_find_prepared, .commit = rm_mariadb_commit, .rollback = rm_mariadb_rollback,   \

@@ -363,6 +363,7 @@ struct rm_branch *rm_mariadb_branch_begin(struct rm *rm, const char *gid,
                                           void (*lost)(void *arg, const char *why), void *arg);
 int rm_mariadb_branch_exec(struct rm_branch *branch, const struct rm_statement *s, rm_rows_cb done, void *arg,
                            struct tx_error *e);
+void rm_mariadb_branch_keep_locks(struct rm_branch *branch);
 void rm_mariadb_branch_prepare(struct rm_branch *branch, const char *gid, rm_answer_cb done, void *arg);
 void rm_mariadb_branch_get_evidence(struct rm_branch *branch, rm_answer_cb done, void *arg);
 void rm_mariadb_branch_one_phase(struct rm_branch *branch, rm_answer_cb done, void *arg);

@@ -33,7 +33,7 @@ struct branch {
     enum rm_branch_phase phase;
     unsigned n_begin;      /* how many of the agent's own statements begin the branch */
     bool failed;           /* a statement has failed */
-    bool has_locked;       /* a statement asked for locks, so the branch must outlast its vote */
+    bool has_locked;       /* a statement or a mark shows locks, so the branch must outlast its vote */
     bool has_written;      /* a statement has reported changed rows, so the counters need not be read */
     bool sent;             /* XA PREPARE or XA COMMIT may have taken effect */
     bool flushes;          /* a one-phase commit needs a flush, or a crash could undo it */
@@ -251,6 +251,11 @@ static void branch_send_prepare(struct branch *b)
     b->phase = RM_BRANCH_PREPARING;
     b->sent = true;
     rm_mariadb_send(b->conn, sql + first, 4 - first, false);
+}
+
+void rm_mariadb_branch_keep_locks(struct rm_branch *branch)
+{
+    ((struct branch *)branch)->has_locked = true;
 }
 
 void rm_mariadb_branch_prepare(struct rm_branch *branch, const char *gid, rm_answer_cb done, void *arg)

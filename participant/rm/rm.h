@@ -230,6 +230,8 @@ struct rm_ops {
      * transaction; TX_ENOMEM. After these errors `done` is not called, and nothing has changed. */
     int (*exec)(struct rm_branch *branch, const struct rm_statement *s, rm_rows_cb done, void *arg,
                 struct tx_error *e);
+    /* Makes prepare() keep a reader's locks. NULL if prepare() finds all locks itself. */
+    void (*keep_locks)(struct rm_branch *branch);
     /* Prepares the branch. `gid` is the one given to begin(), borrowed for the call. RM_DONE with evidence,
      * RM_READ_ONLY, RM_REFUSED, or RM_UNKNOWN: then find_prepared() with this branch finds out. */
     void (*prepare)(struct rm_branch *branch, const char *gid, rm_answer_cb done, void *arg);

@@ -137,9 +137,9 @@ void fuzz_wire_seed(struct fuzz_sink *to)
     static const struct wire_report reports[] = {{REPORT_PREPARED, {7, 1, 2, 9}, 1, "a", 0, "xid=5", NULL, {0}},
                                                  {REPORT_ANSWER, {0, 0, 9, 0}, 0, "a", 0, NULL, "{}", {0}}};
     static const struct wire_task items[] = {
-        {TASK_COMMIT, {7, 1, 2, 9}, 1, BRANCH_REMOTE, "a", "xid=5", NULL, NULL, "order 1", 77},
-        {TASK_PREPARE, {7, 1, 2, 9}, 1, BRANCH_REMOTE, "a", NULL, NULL, "shop", NULL, 0},
-        {TASK_INSPECT, {0, 0, 9, 0}, 0, BRANCH_DIRECT, "a", NULL, "{}", NULL, NULL, 0}};
+        {TASK_COMMIT, {7, 1, 2, 9}, 1, BRANCH_REMOTE, "a", "xid=5", NULL, NULL, "order 1", 77, false},
+        {TASK_PREPARE, {7, 1, 2, 9}, 1, BRANCH_REMOTE, "a", NULL, NULL, "shop", NULL, 0, true},
+        {TASK_INSPECT, {0, 0, 9, 0}, 0, BRANCH_DIRECT, "a", NULL, "{}", NULL, NULL, 0, false}};
     static const struct wire_definition definition = {"a", 7, "postgresql", "host=h"};
     static const struct wire_standing standing = {77, STANDING_PRIMARY};
     static const struct wire_client_key client = {key, "shop", "bank_a"};

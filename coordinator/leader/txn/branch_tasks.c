@@ -21,6 +21,7 @@ static struct wire_task branch_task_item(const struct leader *ld, const struct t
                               .branch_kind = b->kind,
                               .resource = b->resource,
                               .owner = branch_task->kind == TASK_PREPARE ? branch_task->owner : NULL,
+                              .is_marked = b->order == RANK_MARKED,
                               .evidence =
                                   branch_task->kind == TASK_PREPARE
                                       ? b->evidence

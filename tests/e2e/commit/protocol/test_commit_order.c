@@ -61,21 +61,13 @@ static long long read_balance(int bank)
     return world_sql_number(kit.bank[bank], "SELECT balance FROM accounts WHERE id = 1");
 }
 
-/* Looks at both databases before each step of the commit. A branch that locks by writing is marked. */
-static void assert_protects(const char *lock, int variant)
+/* Looks at both databases before each step of the commit, and frees the transaction. */
+static void commit_in_order(txn *t, int variant)
 {
     int locker = variant & LOCK_IN_B, writer = 1 - locker;
     long long before = read_balance(writer);
-    txn *t = kit_begin(client);
     struct tx_request r;
 
-    if (variant & LOCKS_LATER)
-        run(t, writer, variant & REMOTE_WRITER, WRITE);
-    run(t, locker, variant & REMOTE_LOCKER, lock);
-    if (!(variant & LOCKS_LATER))
-        run(t, writer, variant & REMOTE_WRITER, WRITE);
-    if (strcmp(lock, WRITE) == 0)
-        assert_int_equal(txn_commit_last(t, banks[locker], &e), TX_OK);
     if (variant & IS_LOGGED)
         (void)txn_id(t);
     assert_int_equal(txn_start_commit(t, variant & IS_LOGGED ? TXN_DECISION_LOGGED : TXN_COMPLETED, &e), TX_OK);
@@ -91,6 +83,22 @@ static void assert_protects(const char *lock, int variant)
     assert_int_equal(read_balance(writer), before + 1);
 }
 
+/* A branch that locks by writing is marked. */
+static void assert_protects(const char *lock, int variant)
+{
+    int locker = variant & LOCK_IN_B, writer = 1 - locker;
+    txn *t = kit_begin(client);
+
+    if (variant & LOCKS_LATER)
+        run(t, writer, variant & REMOTE_WRITER, WRITE);
+    run(t, locker, variant & REMOTE_LOCKER, lock);
+    if (!(variant & LOCKS_LATER))
+        run(t, writer, variant & REMOTE_WRITER, WRITE);
+    if (strcmp(lock, WRITE) == 0)
+        assert_int_equal(txn_commit_last(t, banks[locker], &e), TX_OK);
+    commit_in_order(t, variant);
+}
+
 KIT(.mariadb = true, .no_reset = true);
 SUITE(.set_up = set_up, .tear_down = tear_down);
 
@@ -104,6 +112,26 @@ TEST(test_marked_writer)
 {
     for (int variant = 0; variant < VARIANTS; variant++)
         assert_protects(WRITE, variant);
+}
+
+/* No statement's text shows the lock. Without the mark, the agent would end the branch at its vote. */
+TEST(test_marked_remote_reader)
+{
+    const struct txn_statement last = {.resource = "bank_b", .text = "SELECT 1"};
+
+    world_sql(kit.bank[1], "CREATE FUNCTION take_lock() RETURNS int DETERMINISTIC BEGIN DECLARE n int; "
+                           "SELECT id INTO n FROM accounts WHERE id = 1 FOR UPDATE; RETURN n; END");
+    for (int has_last = 0; has_last < 2; has_last++) {
+        txn *t = kit_begin(client);
+
+        run(t, 1, true, "SELECT take_lock()");
+        run(t, 0, false, WRITE);
+        assert_int_equal(txn_commit_last(t, "bank_b", &e), TX_OK);
+        if (has_last)
+            assert_int_equal(txn_exec_all(t, &last, 1, 1, &e), TX_OK);
+        commit_in_order(t, LOCK_IN_B | REMOTE_LOCKER);
+    }
+    world_sql(kit.bank[1], "DROP FUNCTION take_lock");
 }
 
 /* Each reader in bank_b follows a writer there, so libtx tries to prepare it. A remote one is prepared, and
