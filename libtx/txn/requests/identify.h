@@ -36,9 +36,10 @@ bool identify_may_be_switchover(const char *here, const char *served);
  * one that the resource's agent serves, or to a volatile one; then b->cause says so. The resource may have
  * moved, so ask again before relying on it. */
 bool identify_branch_mismatch(struct txn_branch *b);
-/* Returns true if the cached answer says that the branch's resource has never_promoted=all. Otherwise it
- * expires that answer, so that the next commit notices if the operator has added the setting. */
+/* Returns true if the cached answer says that the branch's resource has never_promoted=all. */
 bool identify_promotes_no_standby(struct txn_branch *b);
+/* Expires the cached answer about the branch's resource, so that the next commit asks again. */
+void identify_expire(const struct txn_branch *b);
 /* Like identify_branch_mismatch(), for a connection outside a transaction, whose identity is `here`. It asks as
  * necessary, and blocks for the answer. On a mismatch it returns true, and writes the identity of the agent's
  * database to `served`. */
