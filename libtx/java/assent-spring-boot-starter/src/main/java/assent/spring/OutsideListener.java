@@ -1,7 +1,10 @@
 package assent.spring;
 
 import assent.AssentException;
+import assent.AssentException.Code;
+import assent.internal.backend.Errors;
 import assent.internal.core.Manager;
+import assent.internal.drivers.EnlistingDataSource;
 import assent.internal.jms.Delivery;
 import assent.internal.patches.Patches;
 import assent.internal.rules.Causes;
@@ -55,6 +58,7 @@ final class OutsideListener implements SessionAwareMessageListener<Message> {
     /** Keeps the message during an obstacle, because each return to the broker uses one of its deliveries. */
     @Override
     public void onMessage(Message message, Session session) throws JMSException {
+        EnlistingDataSource.setOutsideCheck(null);
         Delivery delivery = Delivery.of(message);
         List<Obstacle> obstacles = new ArrayList<>();
         Obstacle.watch(obstacles::add);
@@ -93,24 +97,42 @@ final class OutsideListener implements SessionAwareMessageListener<Message> {
 
     /**
      * Takes the place of the container's transaction manager, and begins nothing. It wraps the listener before each
-     * receive, because the program may set one after the application's start.
+     * receive, because the program may set one after the application's start. A listener that is set during a receive
+     * gets that message unwrapped, so it gets no connection outside of a transaction.
      */
     private record Installer(DefaultMessageListenerContainer container, AssentTransactionManager manager)
             implements PlatformTransactionManager {
         @Override
         public TransactionStatus getTransaction(TransactionDefinition definition) {
-            Object listener = container.getMessageListener();
-            if (listener != null && !(listener instanceof OutsideListener)) {
-                container.setMessageListener(new OutsideListener(container, listener, manager));
-            }
+            Object wrapped = wrapListener();
+            EnlistingDataSource.setOutsideCheck(() -> {
+                if (container.getMessageListener() != wrapped) {
+                    throw Errors.of(Code.REFUSED, "this delivery has no transaction, because the JMS listener was "
+                            + "replaced while its container waited for a message; the next delivery has one. Stop the "
+                            + "container before you replace its listener");
+                }
+            });
             return new SimpleTransactionStatus();
         }
 
-        @Override
-        public void commit(TransactionStatus status) {}
+        private synchronized Object wrapListener() {
+            Object listener = container.getMessageListener();
+            if (listener != null && !(listener instanceof OutsideListener)) {
+                listener = new OutsideListener(container, listener, manager);
+                container.setMessageListener(listener);
+            }
+            return listener;
+        }
 
         @Override
-        public void rollback(TransactionStatus status) {}
+        public void commit(TransactionStatus status) {
+            EnlistingDataSource.setOutsideCheck(null);
+        }
+
+        @Override
+        public void rollback(TransactionStatus status) {
+            EnlistingDataSource.setOutsideCheck(null);
+        }
     }
 
     /** Hides the container's session while the transaction is suspended, or a send there would end with the message. */

@@ -247,6 +247,25 @@ class ListenerTest {
                 }));
     }
 
+    @ParameterizedTest
+    @CsvSource({"true", "false"})
+    void aListenerThatIsReplacedDuringAReceiveWritesOnlyInATransaction(boolean takesPart) throws Exception {
+        Broker broker = Kind.ARTEMIS.broker();
+        CompletableFuture<Boolean> hasTransaction = new CompletableFuture<>();
+        listen(application(broker, broker.url, takesPart), queue)
+                .withPropertyValues("spring.jms.listener.receive-timeout=3s").run(onceStarted(() -> {
+                    awaitSubscription();
+                    Thread.sleep(300); // Let the first receive begin.
+                    container().setMessageListener((MessageListener) message -> {
+                        write("order");
+                        hasTransaction.complete(beans.getBean(Assent.class).findTransaction().isPresent());
+                    });
+                    broker.send(queue, "order");
+                    awaitRow("order");
+                    assertThat(hasTransaction.get()).isTrue();
+                }));
+    }
+
     static class LazyManager {
         @Bean
         DefaultJmsListenerContainerFactory jmsListenerContainerFactory(

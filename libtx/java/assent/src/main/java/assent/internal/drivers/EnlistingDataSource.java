@@ -13,6 +13,8 @@ import javax.sql.DataSource;
 
 /** Wraps a pool, so that its connections take part in the thread's transaction. */
 public final class EnlistingDataSource implements DataSource, AutoCloseable {
+    private static final ThreadLocal<Runnable> OUTSIDE_CHECK = new ThreadLocal<>();
+
     private final String resource;
     private final DataSource pool;
     private final Owners owners;
@@ -26,6 +28,14 @@ public final class EnlistingDataSource implements DataSource, AutoCloseable {
         this.resource = Objects.requireNonNull(resource, "resource");
         this.pool = Objects.requireNonNull(pool, "pool");
         this.owners = owners;
+    }
+
+    /**
+     * Sets a check that runs before this thread takes a connection outside of a transaction. It refuses by throwing an
+     * {@link AssentException}. {@code check} may be null.
+     */
+    public static void setOutsideCheck(Runnable check) {
+        OUTSIDE_CHECK.set(check);
     }
 
     /** Returns the resource's name. */
@@ -54,6 +64,7 @@ public final class EnlistingDataSource implements DataSource, AutoCloseable {
     public Connection getConnection() throws SQLException {
         Optional<? extends Owner> owner = owners.findOwner();
         if (owner.isEmpty()) {
+            checkOutside();
             return Outsider.wrap(pool.getConnection(), new Origin(resource, pool), owners);
         }
         if (!owner.get().isBegunByLibrary() && Independents.isCaller()) {
@@ -75,12 +86,21 @@ public final class EnlistingDataSource implements DataSource, AutoCloseable {
     public Connection getConnection(String user, String password) throws SQLException {
         Optional<? extends Owner> owner = owners.findOwner();
         if (owner.isEmpty()) {
+            checkOutside();
             return Outsider.wrap(pool.getConnection(user, password), new Origin(resource, pool), owners);
         }
         SQLException refusal = Refusals.unsupported(resource, "getConnection(user, password) cannot take part in a "
                 + "transaction; give the pool its credentials, and call getConnection()");
         owner.get().gate().forbidCommit((AssentException) refusal.getCause());
         throw refusal;
+    }
+
+    private static void checkOutside() throws SQLException {
+        try {
+            Optional.ofNullable(OUTSIDE_CHECK.get()).ifPresent(Runnable::run);
+        } catch (AssentException e) {
+            throw Refusals.of(e);
+        }
     }
 
     private Connection borrowForLibrary() throws SQLException {
