@@ -17,11 +17,17 @@ enum {
     WINDOW = 32,       /* maximum number of requests in flight */
     ANSWER_MS = 30000, /* timeout for one answer, and for all decisions together */
     AGAIN_MS = 1000,   /* an unanswered request is resent after this time */
-    STATEMENT_SIZE = 256,
+    STATEMENT_SIZE = 512,
     DECIDED_SESSION_MS = 120000, /* this session must last until all branches are prepared */
 };
 
 /* Preparing */
+
+/* The evidence of a client's vote. Without the position in the log, an agent would look for a standby after
+ * each commit. */
+#define EVIDENCE_SQL                                                                         \
+    "SELECT format('xid=%s sys=%s tli=%s lsn=%s', pg_current_xact_id(), system_identifier, " \
+    "timeline_id, pg_current_wal_insert_lsn()) FROM pg_control_system(), pg_control_checkpoint()"
 
 struct preparing {
     struct world *world;
@@ -46,9 +52,8 @@ static struct rpc_batch prepare_send(struct preparing *p, PGconn *conn)
     for (; batch.n < BATCH && p->next < p->end; batch.n++) {
         p->gid(p->arg, p->next++, gid);
         n += (size_t)snprintf(sql + n, sizeof sql - n,
-                              "BEGIN; INSERT INTO doubts VALUES (%d); SELECT pg_current_xact_id();"
-                              "PREPARE TRANSACTION '%s';",
-                              p->row, gid);
+                              "BEGIN; INSERT INTO doubts VALUES (%d); %s; PREPARE TRANSACTION '%s';", p->row,
+                              EVIDENCE_SQL, gid);
     }
     if (batch.n > 0 && PQsendQuery(conn, sql) != 1)
         world_fail(p->world, "prepare: %s", PQerrorMessage(conn));
@@ -66,8 +71,7 @@ static void prepare_take(struct preparing *p, PGconn *conn, struct rpc_batch bat
         if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK)
             world_fail(p->world, "prepare: %s", PQresultErrorMessage(r));
         if (status == PGRES_TUPLES_OK && p->evidence_texts != NULL)
-            snprintf(p->evidence_texts[number], sizeof p->evidence_texts[number], "xid=%s",
-                     PQgetvalue(r, 0, 0));
+            snprintf(p->evidence_texts[number], sizeof p->evidence_texts[number], "%s", PQgetvalue(r, 0, 0));
         number += status == PGRES_TUPLES_OK;
         PQclear(r);
     }
