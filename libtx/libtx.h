@@ -409,9 +409,9 @@ TX_API TX_MUST_USE int txn_set_timeout(txn *t, unsigned timeout_ms);
 TX_API TX_MUST_USE int txn_check(const txn *t, struct tx_error *error);
 
 /* Makes the branch on `resource` commit after those in the other databases, so that its row locks protect their
- * data too. Only Redis commits later still. Several marked branches commit together. Sends no message. "Row
- * locks across databases" in docs/guide/locks.md says which branches need no mark, and which failures break the
- * order.
+ * data too. Only Redis commits later still. Several marked branches commit together. Sends no message. Call it
+ * before a statement with `last`, which can end a branch that has only read. "Row locks across databases" in
+ * docs/guide/locks.md says which branches need no mark, and which failures break the order.
  *
  * TX_EINVAL leaves the transaction as it was: it is over, or has no branch on the resource yet. */
 TX_API TX_MUST_USE int txn_commit_last(txn *t, const char *resource, struct tx_error *error);

@@ -69,7 +69,8 @@ static const struct wire_report hazards[] = {
 static const struct wire_task tasks[] = {
     {.kind = TASK_COMMIT, .id = ID, .branch = 21, .branch_kind = BRANCH_REMOTE, .resource = "bank_a",
      .evidence = "xid=71", .label = "order 1", .generation = 22},
-    {.kind = TASK_PREPARE, .id = ID, .branch = 23, .resource = "bank_b", .evidence = "mark=2", .owner = "key", .is_marked = true},
+    {.kind = TASK_PREPARE, .id = ID, .branch = 23, .resource = "bank_b", .evidence = "mark=2", .owner = "key",
+     .is_marked = true},
     {.kind = TASK_INSPECT, .id.sequence = 24, .resource = "bank_c", .text = "{}"}};
 static const struct wire_definition definitions[] = {
     {.name = "bank_d", .hash = 31, .kind = "redis", .settings = "host=d"}, {.name = "bank_e", .hash = 32}};

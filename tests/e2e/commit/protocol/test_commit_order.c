@@ -124,7 +124,7 @@ TEST(test_marked_remote_reader)
     for (int has_last = 0; has_last < 2; has_last++) {
         txn *t = kit_begin(client);
 
-        run(t, 1, true, "SELECT take_lock()");
+        run(t, 1, true, "SELECT take_lock() INTO @id"); /* This reports a row, but changes none. */
         run(t, 0, false, WRITE);
         assert_int_equal(txn_commit_last(t, "bank_b", &e), TX_OK);
         if (has_last)
