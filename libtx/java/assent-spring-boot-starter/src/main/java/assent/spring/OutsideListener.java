@@ -97,8 +97,8 @@ final class OutsideListener implements SessionAwareMessageListener<Message> {
 
     /**
      * Takes the place of the container's transaction manager, and begins nothing. It wraps the listener before each
-     * receive, because the program may set one after the application's start. A listener that is set during a receive
-     * gets that message unwrapped, so it gets no connection outside of a transaction.
+     * receive, because the program may set one after the application's start. It refuses a connection outside of a
+     * transaction to a listener that was set during the receive, because that listener gets the message unwrapped.
      */
     private record Installer(DefaultMessageListenerContainer container, AssentTransactionManager manager)
             implements PlatformTransactionManager {
@@ -108,8 +108,8 @@ final class OutsideListener implements SessionAwareMessageListener<Message> {
             EnlistingDataSource.setOutsideCheck(() -> {
                 if (container.getMessageListener() != wrapped) {
                     throw Errors.of(Code.REFUSED, "this delivery has no transaction, because the JMS listener was "
-                            + "replaced while its container waited for a message; the next delivery has one. Stop the "
-                            + "container before you replace its listener");
+                            + "set while its container waited for a message; the next delivery has one. Stop the "
+                            + "container before you set or replace its listener");
                 }
             });
             return new SimpleTransactionStatus();
