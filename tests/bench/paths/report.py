@@ -172,8 +172,8 @@ class Report:
                                   for variant in cell.path.list_rows(SETTINGS[key[0]])),
                                  key=lambda row: row[1].compare(row[2], row[1].base))
         workload, baseline = cell.path.group.split(" : ")
-        text = (f"**The worst case in Speed is {workload[0].lower()}{workload[1:]} ({cell.path.rows[variant]}), "
-                f"with a ratio of {cell.format_ratio(variant)}** to {baseline}, "
+        text = (f"**The worst case in Speed is {workload[0].lower()}{workload[1:]} "
+                f"({cell.path.rows[variant]}), with a ratio of {cell.format_ratio(variant)}** to {baseline}, "
                 + ("saturated." if key[0] == SATURATED.name else "with a data centre's delays."))
         if "selects" in cell.path.rows:
             text += (" With [`read_only_selects`](docs/operations/mysql-and-mariadb.md#cheaper-reads), "
