@@ -85,7 +85,7 @@ static enum branch_finding judge_without_receipt(const struct rm_verification *v
     /* If the server's clock is behind the leader's, so are its receipts. */
     double decided_s = (double)b->decided_ms / 1000 - MAX(lag_s, 0);
 
-    if (cutoff != NULL && (b->is_late || decided_s - DECISION_DELAY_S <= strtod(cutoff, NULL)))
+    if (cutoff != NULL && (b->is_late || decided_s - (int)DECISION_DELAY_S <= strtod(cutoff, NULL)))
         return FOUND_RECEIPT_EXPIRED;
     return FOUND_NO_RECEIPT;
 }

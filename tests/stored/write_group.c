@@ -274,7 +274,7 @@ static void leave_decided(char *id)
     world_process_kill(agents[STOCK]);
     assert_int_equal(world_prepared_count(servers[JOBS]), 1);
     note_decided(id);
-    for (int r = BANK_A; r <= BANK_B; r++)
+    for (enum sample_resource r = BANK_A; r <= BANK_B; r++)
         note_prepared_in_postgresql(SAVED, r, id, "commit");
 }
 
@@ -284,7 +284,7 @@ static void leave_undecided(const char *action, const char *crash, const char *f
     char id[KIT_ID_SIZE];
 
     transact("1000", action, 1 << BANK_A | 1 << BANK_B, crash, id);
-    for (int r = BANK_A; r <= BANK_B; r++)
+    for (enum sample_resource r = BANK_A; r <= BANK_B; r++)
         note_prepared_in_postgresql(UNSAVED, r, id, fate);
 }
 
