@@ -93,7 +93,7 @@ static void standby_take_examination(struct txn_branch *b, const struct pg_respo
     }
     l->session->must_examine = step == STANDBY_REFUSE || step == STANDBY_EXAMINE;
     if (step == STANDBY_REFUSE) {
-        identify_expire(b); /* in case the operator adds never_promoted=all */
+        identify_expire(b); /* so that the next commit notices a new never_promoted=all */
         b->answer = is_prepared ? ANSWER_LOST : ANSWER_NO;
         branch_refuse(b, "prepare: " PG_NO_PROCEDURE_TEXT "; " PG_NO_PROCEDURE_REMEDY);
     } else if (!is_prepared) {

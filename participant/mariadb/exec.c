@@ -33,7 +33,7 @@ struct branch {
     enum rm_branch_phase phase;
     unsigned n_begin;      /* how many of the agent's own statements begin the branch */
     bool failed;           /* a statement has failed */
-    bool has_locked;       /* a statement or a mark shows locks, so the branch must outlast its vote */
+    bool has_locked;       /* the branch may hold locks, so it is prepared even if it only read */
     bool has_written;      /* a statement has reported changed rows, so the counters need not be read */
     bool sent;             /* XA PREPARE or XA COMMIT may have taken effect */
     bool flushes;          /* a one-phase commit needs a flush, or a crash could undo it */

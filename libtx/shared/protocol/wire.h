@@ -445,7 +445,7 @@ struct wire_task {
     /* If not 0, the agent carries out the task only while its resource has this generation (struct
      * wire_resource). */
     uint64_t generation;
-    bool is_marked; /* TASK_PREPARE: the branch has RANK_MARKED */
+    bool is_marked; /* TASK_PREPARE: the application has passed the branch to txn_commit_last() */
 };
 
 /* The leader's verdict on the server of the resource that has this generation. */

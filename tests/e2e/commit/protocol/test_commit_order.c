@@ -61,7 +61,7 @@ static long long read_balance(int bank)
     return world_sql_number(kit.bank[bank], "SELECT balance FROM accounts WHERE id = 1");
 }
 
-/* Looks at both databases before each step of the commit, and frees the transaction. */
+/* Commits and frees the transaction. Fails if the lock ends before the write is visible. */
 static void commit_in_order(txn *t, int variant)
 {
     int locker = variant & LOCK_IN_B, writer = 1 - locker;
@@ -83,7 +83,7 @@ static void commit_in_order(txn *t, int variant)
     assert_int_equal(read_balance(writer), before + 1);
 }
 
-/* A branch that locks by writing is marked. */
+/* Locks in one database and writes in the other. Marks the locking branch if `lock` is a write. */
 static void assert_protects(const char *lock, int variant)
 {
     int locker = variant & LOCK_IN_B, writer = 1 - locker;
